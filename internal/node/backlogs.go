@@ -1,18 +1,12 @@
 package node
 
-import (
-	"iter"
-
-	"github.com/tidemark-io/tidemark/internal/engine/partition"
-	"github.com/tidemark-io/tidemark/internal/job/holds"
-	"github.com/tidemark-io/tidemark/internal/service/backend"
-)
+import "github.com/tidemark-io/tidemark/internal/job/holds"
 
 // newBacklogGuard comes before the partitions, which ask it at each append.
 func (n *partitionStage) newBacklogGuard() *holds.Guard {
 	logs := holds.Logs{
-		Topics: n.catalog, Tables: n.tables, Partitions: func() iter.Seq[*partition.Log] { return n.partitions.All() },
+		Topics: n.catalog, Tables: n.tables, Partitions: n.inventory.All,
 		TierBytes: n.tier.Size, BucketBytes: n.tablets.BytesFrom, IsStoreOnDisk: n.isStoreOnDisk,
 	}
-	return holds.NewGuard(n.holds().jobs, logs, func() backend.DiskSpace { return n.partitions.Disk() }, n.log)
+	return holds.NewGuard(n.holds().jobs, logs, n.inventory.Disk, n.log)
 }

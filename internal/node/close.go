@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/tidemark-io/tidemark/internal/service/cluster"
 )
 
 // Close stops the node cleanly: it refuses new clients, answers outstanding requests, syncs and closes every log, writes
@@ -15,25 +17,26 @@ import (
 // If ctx ends first, connections are cut, and Close returns soon after with an error that names the step that a disk is
 // holding up. That step continues if the disk ever responds; until then there is no clean-shutdown marker, and the next
 // start checks the logs. A second call waits for the first and returns the same error.
-func (n *Node) Close(ctx context.Context) error { return n.stop(ctx) }
+func (n *Node) Close(ctx context.Context) error { return n.stop(ctx, n.cluster) }
 
-func (n *baseStage) stop(ctx context.Context) error {
+// stop undoes the start, once. member is nil outside a cluster; otherwise it ends the waits for an etcd that is gone.
+func (n *baseStage) stop(ctx context.Context, member *cluster.Member) error {
 	n.closing.once.Do(func() {
-		n.closing.err = n.close(ctx)
+		n.closing.err = n.close(ctx, member)
 		close(n.closing.done)
 	})
 	<-n.closing.done
 	return n.closing.err
 }
 
-func (n *baseStage) close(ctx context.Context) error {
+func (n *baseStage) close(ctx context.Context, member *cluster.Member) error {
 	began := n.clock.Machine()
 	n.status.Enter("closing", len(n.closers))
 	n.env.Metrics.Ready.Set(0)
 	var step atomic.Value
 	closed := make(chan error, 1)
 	go func() {
-		closed <- n.leaving.Shutdown(func() error { return n.closeAll(ctx, &step) })
+		closed <- member.Shutdown(func() error { return n.closeAll(ctx, &step) })
 	}()
 	err := waitFor(ctx, closed, &step)
 	n.env.Cancel()

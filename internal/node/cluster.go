@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 
+	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/cluster"
@@ -49,7 +50,6 @@ func (n *metaStage) prepareCluster(ctx context.Context) (err error) {
 		Config: c.Cluster, Env: n.env, Meta: n.meta, Member: n.member, Data: n.data, Catalog: n.catalog, Peers: n.peers,
 		Store: storeKind(c), Rack: c.Rack,
 	})
-	n.leaving = n.cluster
 	if old, ok := errors.AsType[*meta.LevelError](err); ok && len(old.Behind) > 0 {
 		return &NotAloneError{Node: c.NodeID, Other: old.Behind[0].Node}
 	}
@@ -84,10 +84,19 @@ func (n *listenerStage) joinCluster(ctx context.Context) error {
 	if err := n.clusterBroker.Join(ctx, kafka, peerAddress(n.flightAdvertised, n.flightAddr)); err != nil {
 		return err
 	}
-	n.status.watchReplicas(n.cluster.Behind)
-	n.status.watchFence(n.cluster.FenceReason)
+	n.status.readiness.Add(func(r *admin.Readiness) {
+		r.ReplicasBehind, r.CatchingUp = n.cluster.Behind()
+		if !r.Ready {
+			return
+		}
+		if reason := n.cluster.FenceReason(); reason != "" {
+			r.Ready, r.Phase = false, reason
+		} else if err := n.streams.Health(); err != nil {
+			r.Ready, r.Phase = false, err.Error()
+		}
+	})
 	n.status.warn(n.cluster.Warnings)
-	n.status.watchHealth(n.streams.Health)
+	n.status.faults.Add(n.streams.Health)
 	n.undo("the handover of leadership", n.cluster.Leave)
 	return nil
 }

@@ -28,29 +28,31 @@ func checkConsole(c Config) error {
 // admitsLocalCallers reports whether callers on this machine need no login: they could do anything over the other listeners too.
 func (n *adminStage) admitsLocalCallers() bool {
 	c := n.config
-	return isLocal(n.httpAddr) && !n.security.EnforcesACLs() && !slices.ContainsFunc(c.Protocols(), c.Security.Authenticates)
+	return isLocal(n.httpAddr) && !n.transport.EnforcesACLs() && !slices.ContainsFunc(c.Protocols(), c.Security.Authenticates)
 }
 
-// newConsole returns the console for the HTTP listener, or nil.
-func (n *adminStage) newConsole() *admin.Console {
+// hasConsole reports whether anybody may use the console.
+func (n *adminStage) hasConsole() bool {
 	c := n.config
-	local := n.admitsLocalCallers()
-	switch login := c.Security.Authenticates(auth.ProtocolOf(c.HTTP)); {
-	case c.Console.Disabled:
-		return nil
-	case !login && len(c.Console.Hosts) > 0:
-		n.log.Warn("the console needs no login from anyone who can reach the HTTP listener", "hosts", c.Console.Hosts)
-	case !login && !local:
-		n.log.Info("the console is closed: give http-listen a login, or set console-hosts")
-		return nil
+	if c.HTTP == "" || c.Console.Disabled {
+		return false
 	}
-	n.console = console.New(n.status, n.history, n.log)
-	return &admin.Console{Handler: n.console, Local: local, Hosts: c.Console.Hosts}
+	return c.Security.Authenticates(auth.ProtocolOf(c.HTTP)) || len(c.Console.Hosts) > 0 || n.admitsLocalCallers()
 }
 
-// startConsole connects the console to the Kafka server and the table service.
+func (n *adminStage) logConsoleAccess() {
+	c := n.config
+	if len(c.Console.Hosts) > 0 && !c.Security.Authenticates(auth.ProtocolOf(c.HTTP)) {
+		n.log.Warn("the console needs no login from anyone who can reach the HTTP listener", "hosts", c.Console.Hosts)
+	}
+	if !c.Console.Disabled && !n.hasConsole() {
+		n.log.Info("the console is closed: give http-listen a login, or set console-hosts")
+	}
+}
+
+// startConsole serves the console, which uses the Kafka server and the table service.
 func (n *listenerStage) startConsole(context.Context) error {
-	if n.console == nil {
+	if !n.hasConsole() {
 		return nil
 	}
 	b := &console.Backend{
@@ -70,8 +72,10 @@ func (n *listenerStage) startConsole(context.Context) error {
 		}
 	}
 	n.serve("the console's Kafka listener", func() error { return n.broker.Serve(b.Kafka, nil) }, n.broker.Shutdown)
-	stop := n.console.Start(b)
-	n.undo("the console", func(context.Context) error { stop(); return nil })
+	c := console.New(b, n.status, n.history, n.log)
+	stop := c.Sample()
+	n.undo("the console's charts", func(context.Context) error { stop(); return nil })
+	n.mount("the console", admin.ConsoleRoutes, c)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/service/group/statetopic"
@@ -30,7 +31,7 @@ func (n *topicStage) openGroups(context.Context) error {
 	n.partitions.OnDelete(n.groups.Runner().TopicsDeleted)
 	n.followLeadership("group shards", n.groups.Reconcile)
 	observe.Groups(n.env.Reg, &n.groupDetail, n.groups.States)
-	n.show(func(s *shown) { s.groups = n.groups.States })
+	n.status.overview.Add(func(o *admin.Overview) { o.Groups = shownGroups(n.groups.States()) })
 	return nil
 }
 

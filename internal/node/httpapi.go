@@ -48,18 +48,14 @@ func (n *listenerStage) openTokens(actions map[string]flightserver.Action) {
 	})
 }
 
-func (n *adminStage) newDataAPI() *admin.DataAPI {
-	refuse := func(w http.ResponseWriter, r *http.Request, status int, message string) {
-		n.security.NoteRefusal(r, message)
-		httpapi.WriteError(w, r, status, message)
-	}
-	return &admin.DataAPI{Paths: httpapi.Paths(), Origins: n.config.HTTPOrigins, BeaconPaths: httpapi.BeaconPaths(), WriteError: refuse}
+func (n *baseStage) dataAPI(refuse func(w http.ResponseWriter, r *http.Request, status int, message string)) admin.DataAPI {
+	return admin.DataAPI{Paths: httpapi.Paths(), Origins: n.config.HTTPOrigins, BeaconPaths: httpapi.BeaconPaths(), WriteError: refuse}
 }
 
 // openDataAPI serves the routes by which applications send events and read tables.
 func (n *listenerStage) openDataAPI(context.Context) error {
 	c := n.config
-	if n.dataAPI == nil {
+	if n.http == nil {
 		return nil
 	}
 	topics := topicSource{n.partitionStage}.Topics
@@ -73,14 +69,17 @@ func (n *listenerStage) openDataAPI(context.Context) error {
 		Quotas: n.security.Quotas(), Memory: n.memory.NewBudget(memplan.HTTPBodies), Buffers: buffers, Finished: observe.HTTP(n.env.Reg),
 		Refused: n.security.NoteRefusal, Now: c.Now,
 	})
-	n.dataAPI.Serve(server)
-	n.undo("the HTTP routes for events and reads", func(ctx context.Context) error {
-		n.dataAPI.Serve(nil)
+	n.undo("the HTTP requests for events and reads", func(ctx context.Context) error {
 		grace, cancel := context.WithTimeout(ctx, graceTime)
 		defer cancel()
 		_ = server.Drain(grace) // the requests that remain are answered with 503
 		end()
 		return nil
 	})
+	api := n.dataAPI(func(w http.ResponseWriter, r *http.Request, status int, message string) {
+		n.security.NoteRefusal(r, message)
+		httpapi.WriteError(w, r, status, message)
+	})
+	n.mount("the HTTP routes for events and reads", api.Routes, server)
 	return nil
 }

@@ -68,7 +68,6 @@ func (n *jobStage) listJobs() {
 	}
 	tables := jobs.Tables{Offline: n.tablets.Offline, LacksStore: n.streams.IsUnreachable, RightsNames: rightsNames, Upstream: n.tableService.Feeds.Upstream}
 	tables.Maintenance = n.env.Failures
-	n.status.warnAnyone(n.env.Failures.Warnings)
 	n.jobs = jobs.NewLister(n.config.NodeID, n.meta, n.peers.At, tables,
 		n.ingestions.Host.Jobs(), n.captures.Jobs(), n.views.Host.Jobs(), n.rebuilds.Jobs(), n.mirrors.host.Jobs(), n.moves.Jobs(), n.lakes.Jobs(),
 		n.sql.Writes().Jobs())

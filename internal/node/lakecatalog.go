@@ -71,7 +71,6 @@ func (n *listenerStage) serveLakeCatalog(ctx context.Context, tables lakecatalog
 		}
 		options.Vendor = vendor
 	}
-	n.icebergAPI.Serve(lakecatalog.New(options))
-	n.undo("the Iceberg catalog", func(context.Context) error { n.icebergAPI.Serve(nil); return nil })
+	n.mount("the Iceberg catalog", icebergAPI.Routes, lakecatalog.New(options))
 	return nil
 }

@@ -8,11 +8,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-
 	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/trafficapi"
-	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/listener/broker"
 	"github.com/tidemark-io/tidemark/internal/listener/broker/schemacheck"
 	"github.com/tidemark-io/tidemark/internal/listener/broker/smallbatch"
@@ -25,35 +22,6 @@ import (
 
 // graceTime is how long clients may take to receive outstanding answers when the node closes.
 const graceTime = time.Second
-
-// openAdmin starts the HTTP listener, which answers while everything else is still being opened.
-func (n *adminStage) openAdmin(ctx context.Context) error {
-	apis := n.newAPIs()
-	if n.config.HTTP == "" {
-		return nil
-	}
-	l, err := listen(ctx, n.config.HTTP)
-	if err != nil {
-		return err
-	}
-	n.httpAddr = l.Addr()
-	n.dataAPI = n.newDataAPI()
-	gate := n.gate(security.HTTP, n.config.HTTP, l.Addr())
-	n.httpGate = gate
-	server := admin.New(admin.Options{
-		Authenticator: gate,
-		Status:        n.status,
-		Metrics:       promhttp.HandlerFor(n.env.Reg, promhttp.HandlerOpts{CoalesceGather: true}), LogLevel: n.config.LevelVar, Log: n.log,
-		GroupMetrics: n.groupMetricsSwitch(), Console: n.newConsole(), MaxPendingConnections: n.config.MaxPendingConnections,
-		APIs: &admin.APIs{Services: apis, Local: n.admitsLocalCallers(), Hosts: n.config.Console.Hosts, Data: n.dataAPI},
-	})
-	n.serve("the HTTP listener", func() error { return server.Serve(gate.ListenHTTP(l)) }, server.Shutdown)
-	n.show(func(s *shown) {
-		s.listeners = append(s.listeners, admin.Listener{Name: "http", Address: l.Addr().String()})
-	})
-	n.log.Info("HTTP listener", "address", n.httpAddr)
-	return nil
-}
 
 // bind takes an address. A start that fails before the socket is served releases it.
 func (n *baseStage) bind(ctx context.Context, address string) (net.Listener, error) {
@@ -134,11 +102,7 @@ func (n *listenerStage) openBroker(context.Context) error {
 	observe.Queue(n.env.Reg, server.Queue)
 	observe.FetchSessions(n.env.Reg, server.FetchSessions)
 	for i, l := range n.kafkaSockets {
-		n.show(func(s *shown) {
-			s.listeners = append(s.listeners, admin.Listener{
-				Name: "kafka", Address: l.Addr().String(), Advertised: cmp.Or(n.kafka[i].Advertised, "what they have connected to"),
-			})
-		})
+		n.showListener("kafka", l.Addr(), cmp.Or(n.kafka[i].Advertised, "what they have connected to"))
 		gate := n.gate(security.Kafka, c.Kafka[i].Listen, l.Addr())
 		n.serve("the Kafka listener "+l.Addr().String(), func() error { return server.Serve(l, gate) }, server.Shutdown)
 		n.log.Info("Kafka listener", "address", l.Addr(), "advertised", n.kafka[i].Advertised)
@@ -147,7 +111,12 @@ func (n *listenerStage) openBroker(context.Context) error {
 }
 
 // serve runs a server until the node closes. A server that ends before that ends the node's work.
-func (n *baseStage) serve(name string, run func() error, shutdown func(ctx context.Context) error) {
+func (n *metaStage) serve(name string, run func() error, shutdown func(ctx context.Context) error) {
+	n.serveWith(n.cluster.Grace, name, run, shutdown)
+}
+
+// serveWith is serve with a function that may shorten [graceTime].
+func (n *baseStage) serveWith(shorten func(time.Duration) time.Duration, name string, run func() error, shutdown func(context.Context) error) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -156,7 +125,7 @@ func (n *baseStage) serve(name string, run func() error, shutdown func(ctx conte
 		}
 	}()
 	n.undo(name, func(ctx context.Context) error {
-		grace, cancel := context.WithTimeout(ctx, n.leaving.Grace(graceTime))
+		grace, cancel := context.WithTimeout(ctx, shorten(graceTime))
 		defer cancel()
 		err := shutdown(grace)
 		<-ended

@@ -8,6 +8,7 @@ import (
 	"path"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/embedded"
 	"github.com/tidemark-io/tidemark/internal/meta/metastore"
@@ -55,8 +56,11 @@ func (n *metaStage) openMeta(ctx context.Context) error {
 		return err
 	}
 	n.clusterID = n.meta.ClusterID()
-	n.show(func(s *shown) { s.cluster = n.clusterID })
+	n.status.overview.Add(func(o *admin.Overview) { o.Cluster = n.clusterID })
 	if err := n.register(ctx); err != nil {
+		return err
+	}
+	if err := n.openSecurity(); err != nil {
 		return err
 	}
 	n.peers = peer.New(n.config.NodeID, n.meta.View, n.security.Dial)
@@ -71,7 +75,7 @@ func (n *metaStage) openMeta(ctx context.Context) error {
 		return err
 	}
 	n.reconciler = reconcile.New(n.env, n.meta)
-	stop := metastore.ServeBackups(ctx, n.data.MetaFile, n.config.DataDir, n.log)
+	stop := metastore.ServeBackups(ctx, backend, n.config.DataDir, n.log)
 	n.undo("the backup socket", func(ctx context.Context) error {
 		grace, cancel := context.WithTimeout(ctx, graceTime)
 		defer cancel()
@@ -128,7 +132,7 @@ func (n *baseStage) openMetaBackend(ctx context.Context, data *datadir.Dir) (met
 	if err != nil {
 		return nil, data.Explain(file, err)
 	}
-	data.MetaFile = b
+	data.FileChecks.Add(b.CheckFile)
 	n.undo("the metadata file", func(context.Context) error { return b.Close() })
 	return b, nil
 }

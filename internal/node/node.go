@@ -34,12 +34,8 @@ type baseStage struct {
 	memory      memplan.Plan
 	catalog     *topicview.Catalog
 	history     *history.History
-	shown       shown
 	groupDetail observe.DetailVar // of the metrics
 
-	// leaving shortens a stop that no other node waits for. Like closers it says what a stop must undo, so it is nil unless the
-	// start has got as far as a cluster.
-	leaving *cluster.Member
 	closers []closer // in the order of opening
 
 	failure struct {
@@ -83,24 +79,26 @@ func Open(ctx context.Context, c Config) (*Node, error) {
 		paced.Close()
 		return nil
 	})
-	n, err := open(ctx, base)
-	if err != nil {
-		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
-		defer cancel()
-		return nil, errors.Join(err, base.stop(cleanup))
-	}
-	return n, nil
+	return open(ctx, base)
 }
 
 // abortTime is how long a failed start may take to close what it had opened.
 const abortTime = 10 * time.Second
 
+// abort ends a start that has failed with err. member is that of [baseStage.stop].
+func (n *baseStage) abort(ctx context.Context, member *cluster.Member, err error) error {
+	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
+	defer cancel()
+	return errors.Join(err, n.stop(cleanup, member))
+}
+
 func newBaseStage(c Config, agreed *clock.Clock) *baseStage {
+	env := service.NewEnv(c.NodeID, c.Log, c.Version)
 	n := &baseStage{
-		config: c, clock: agreed, log: c.Log, env: service.NewEnv(c.NodeID, c.Log, c.Version), status: &status{node: c.NodeID, progress: c.Progress},
+		config: c, clock: agreed, log: c.Log, env: env, began: c.Now(), status: &status{node: c.NodeID, progress: c.Progress, failures: env.Failures},
 		catalog: topicview.New(c.NodeID, topicDefaults(c), c.TopicPatterns), history: history.New(), memory: memplan.New(c.MemoryLimit),
 	}
-	n.began, n.status.overview = c.Now(), n.overview
+	n.status.overview.Add(n.describe)
 	n.groupDetail.Set(observe.GroupDetail(c.GroupMetrics))
 	n.clock.SuspendExpiry(n.catalog.IsDeletionSuspended)
 	n.config.Now = n.clock.Now
@@ -114,13 +112,13 @@ func newBaseStage(c Config, agreed *clock.Clock) *baseStage {
 // open starts a node. Each step that succeeds adds its undo to base.closers.
 func open(ctx context.Context, base *baseStage) (*Node, error) {
 	if err := base.openTraces(); err != nil {
-		return nil, fmt.Errorf("node: %w", err)
+		return nil, base.abort(ctx, nil, fmt.Errorf("node: %w", err))
 	}
-	ctx, started := base.env.Traces.Work(ctx, "start", "node", base.config.NodeID)
-	n, err := openStages(ctx, base)
+	traced, started := base.env.Traces.Work(ctx, "start", "node", base.config.NodeID)
+	n, member, err := openStages(traced, base)
 	started(err)
 	if err != nil {
-		return nil, err
+		return nil, base.abort(ctx, member, err)
 	}
 	n.status.serve()
 	n.env.Metrics.Ready.Set(1)

@@ -2,51 +2,21 @@ package node
 
 import (
 	"cmp"
+	"net"
 	"slices"
-	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/listener/admin"
-	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
-	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
 )
 
-// overview describes the node for the status page. It may be called before the node is ready, and then returns what is
-// known so far.
-func (n *baseStage) overview() admin.Overview {
-	o := admin.Overview{
-		Version: n.config.Version, Node: n.config.NodeID, Started: n.began, Now: n.clock.Machine(),
-		Healthy: n.status.Health() == nil, Readiness: n.status.Readiness(),
-		Listeners: []admin.Listener{}, Groups: []admin.Group{}, Topics: []backend.TopicUsage{},
-	}
-	n.shown.mu.Lock()
-	o.Cluster = n.shown.cluster
-	partitions, groups := n.shown.partitions, n.shown.groups
-	o.Listeners = append(o.Listeners, n.shown.listeners...)
-	n.shown.mu.Unlock()
-	if partitions != nil {
-		o.Disk, o.Topics = partitions.Overview()
-	}
-	if groups != nil {
-		o.Groups = shownGroups(groups())
-	}
-	return o
+// describe fills in what the status page knows from the beginning.
+func (n *baseStage) describe(o *admin.Overview) {
+	o.Version, o.Started, o.Now = n.config.Version, n.began, n.clock.Machine()
 }
 
-// shown is what the status page knows about a node that is starting.
-type shown struct {
-	mu         sync.Mutex
-	cluster    string
-	listeners  []admin.Listener
-	partitions *hosting.Set
-	groups     func() []observe.GroupState
-}
-
-// show updates what the status page knows.
-func (n *baseStage) show(change func(s *shown)) {
-	n.shown.mu.Lock()
-	defer n.shown.mu.Unlock()
-	change(&n.shown)
+func (n *baseStage) showListener(name string, bound net.Addr, advertised string) {
+	l := admin.Listener{Name: name, Address: bound.String(), Advertised: advertised}
+	n.status.overview.Add(func(o *admin.Overview) { o.Listeners = append(o.Listeners, l) })
 }
 
 // shownGroups lists the groups for the status page, by name.

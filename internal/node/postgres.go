@@ -5,7 +5,6 @@ import (
 	"net"
 
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
-	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/listener/pgserver"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/internal/service/security"
@@ -52,9 +51,7 @@ func (n *listenerStage) openPostgres(ctx context.Context) error {
 		Sessions: sessions, Failed: observe.Postgres(n.env.Reg, sessions.Len),
 	})
 	n.serve("the PostgreSQL listener", func() error { return server.Serve(l) }, server.Shutdown)
-	n.show(func(s *shown) {
-		s.listeners = append(s.listeners, admin.Listener{Name: "postgres", Address: l.Addr().String()})
-	})
+	n.showListener("postgres", l.Addr(), "")
 	n.log.Info("PostgreSQL listener", "address", l.Addr())
 	return nil
 }

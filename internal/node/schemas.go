@@ -12,10 +12,6 @@ import (
 func (n *storageStage) openSchemas(context.Context) error {
 	n.schemas = registry.New(n.meta, n.memory.Bytes(memplan.SchemaParsing))
 	n.memory.Pool().Count(n.schemas.HeldBytes)
-	n.registryAPI.Serve(registryapi.New(n.schemas, n.log))
-	n.undo("the schema registry", func(context.Context) error {
-		n.registryAPI.Serve(nil)
-		return nil
-	})
+	n.mount("the schema registry", registryAPI.Routes, registryapi.New(n.schemas, n.log))
 	return nil
 }

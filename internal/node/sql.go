@@ -27,7 +27,7 @@ func checkSQL(c config.SQL) error {
 
 // takesRemoteSQL reports whether other machines can send statements.
 func (n *tableStage) takesRemoteSQL() bool {
-	remoteConsole := n.console != nil && (!isLocal(n.httpAddr) || len(n.config.Console.Hosts) > 0)
+	remoteConsole := n.hasConsole() && (!isLocal(n.httpAddr) || len(n.config.Console.Hosts) > 0)
 	return remoteConsole || hasRemotePostgres(n.config) || !isLocal(n.flightAddr)
 }
 

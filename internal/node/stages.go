@@ -16,7 +16,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/listener/broker"
 	"github.com/tidemark-io/tidemark/internal/listener/broker/smallbatch"
-	"github.com/tidemark-io/tidemark/internal/listener/console"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver"
 	"github.com/tidemark-io/tidemark/internal/listener/httpapi/tokens"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -42,16 +41,20 @@ import (
 )
 
 // openStages opens the stages in order, until one fails or ctx ends. Each embeds the one before it, so its code can reach only what
-// is open already. The caller stops base after an error.
-func openStages(ctx context.Context, base *baseStage) (*listenerStage, error) {
+// is open already. After an error the caller stops base with member, which is nil unless the node has entered a cluster.
+func openStages(ctx context.Context, base *baseStage) (n *listenerStage, member *cluster.Member, err error) {
 	admin, err := openAdminStage(ctx, base)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	metadata, err := openMetaStage(ctx, admin)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		n, err = openDataStages(ctx, metadata)
 	}
+	return n, metadata.cluster, err
+}
+
+func openDataStages(ctx context.Context, metadata *metaStage) (*listenerStage, error) {
 	storage, err := openStorageStage(ctx, metadata)
 	if err != nil {
 		return nil, err
@@ -94,25 +97,23 @@ func (n *baseStage) runSteps(ctx context.Context, steps []step) error {
 	return nil
 }
 
-// adminStage has locked the data directory, and answers health checks. Its other routes answer 503 until a later stage serves them.
+// adminStage has locked the data directory, and answers health checks.
 type adminStage struct {
 	*baseStage
-	security    *security.Service
-	data        *datadir.Dir
-	icebergAPI  *admin.API
-	registryAPI *admin.API
+	transport      *security.Transport
+	securityEvents security.Events
+	data           *datadir.Dir
 
 	// Nil without an HTTP listener.
-	httpAddr net.Addr
-	httpGate *security.Gate
-	dataAPI  *admin.DataAPI
-	console  *console.Console // also if nobody may use it
+	http         *admin.Server
+	httpAddr     net.Addr
+	httpEndpoint *security.Endpoint
 }
 
 func openAdminStage(ctx context.Context, before *baseStage) (*adminStage, error) {
 	n := &adminStage{baseStage: before}
 	return n, n.runSteps(ctx, []step{
-		{"reading certificates", n.openSecurity},
+		{"reading certificates", n.openTransport},
 		{"opening the data directory", n.openData},
 		{"opening the HTTP listener", n.openAdmin},
 	})
@@ -126,6 +127,8 @@ type metaStage struct {
 	clustered   bool // partitions and buckets are placed by the controller
 	member      *meta.Member
 	producerIDs *metastore.ProducerIDs
+	security    *security.Service
+	httpGate    *security.Gate // nil without an HTTP listener
 	peers       *peer.Client
 	cluster     *cluster.Member // nil unless clustered
 	reconciler  *reconcile.Reconciler
@@ -135,7 +138,8 @@ func openMetaStage(ctx context.Context, before *adminStage) (*metaStage, error) 
 	n := &metaStage{adminStage: before}
 	return n, n.runSteps(ctx, []step{
 		{"opening the metadata log", n.openMeta},
-		{"loading users and ACLs", n.startSecurity},
+		{"loading users and ACLs", n.followSecurity},
+		{"opening the HTTP listener to logins", n.openHTTPLogins},
 	})
 }
 
@@ -164,6 +168,7 @@ func openStorageStage(ctx context.Context, before *metaStage) (*storageStage, er
 // partitionStage has recovered the logs on disk.
 type partitionStage struct {
 	*storageStage
+	inventory     *hosting.Inventory
 	tier          *tier.Manager
 	backlogs      *holds.Guard
 	partitions    *hosting.Set
@@ -172,7 +177,7 @@ type partitionStage struct {
 }
 
 func openPartitionStage(ctx context.Context, before *storageStage) (*partitionStage, error) {
-	n := &partitionStage{storageStage: before}
+	n := &partitionStage{storageStage: before, inventory: hosting.NewInventory(before.data, before.config.DiskReserve)}
 	return n, n.runSteps(ctx, []step{
 		{"opening tiered storage", n.openTier},
 		{"opening partitions", n.openPartitions},

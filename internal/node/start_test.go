@@ -80,6 +80,10 @@ func TestF60_U23_RecoveryIsAliveAndNotReadyAndSaysHowFarItIs(t *testing.T) {
 	require.Less(t, said.Done, 10)
 	require.Contains(t, said.Opening, "orders-7")
 	require.Empty(t, said.Failed, "what is yet to be opened has not failed")
+	for _, path := range []string{"/api/v1/topics", "/iceberg/v1/namespaces", "/v0/openapi.json"} {
+		code, _ = get(t, m.HTTPAddr(), path)
+		require.Equal(t, http.StatusServiceUnavailable, code, path)
+	}
 
 	close(leave)
 	require.NoError(t, <-started)

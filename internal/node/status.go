@@ -7,14 +7,23 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tidemark-io/tidemark/internal/base/failing"
+	"github.com/tidemark-io/tidemark/internal/base/hooks"
 	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
 // status is what health checks and the status page show, from before the data directory is read until after it is closed.
 type status struct {
 	node     int32
 	progress func(phase string, done, total int)
+	failures *failing.Tracker
+
+	// The parts of the node add themselves when they open.
+	faults    hooks.List[func() error] // that may pass
+	readiness hooks.List[func(*admin.Readiness)]
+	overview  hooks.List[func(*admin.Overview)]
 
 	mu     sync.Mutex
 	phase  string
@@ -22,87 +31,56 @@ type status struct {
 	total  int
 	ready  bool
 	health error
-	check  func() error    // of a fault that may pass; nil outside a cluster
-	lease  error           // why the lease in etcd cannot be retaken
-	failed func() []string // partitions; nil before there are any
-	opens  map[string]int  // when the opening of each partition began
+	lease  error          // why the lease in etcd cannot be retaken
+	opens  map[string]int // when the opening of each partition began
 	begun  int
-	warns  []func() []string
-	public func() []string                        // warnings; nil before there are any
-	behind func() (replicas int, sinceStart bool) // nil outside a cluster
-	fence  func() (reason string)                 // likewise
-
-	overview func() admin.Overview
 }
 
 // Health returns the error that makes a restart necessary, or for which the node has left work to others, or nil.
 func (s *status) Health() error {
 	s.mu.Lock()
-	failure, check := s.health, s.check
+	err := s.health
 	s.mu.Unlock()
-	if failure != nil || check == nil {
-		return failure
+	for _, fault := range s.faults.All() {
+		if err == nil {
+			err = fault()
+		}
 	}
-	return check()
-}
-
-// watchHealth sets the source of faults that may pass.
-func (s *status) watchHealth(check func() error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.check = check
-}
-
-// watchFence sets the source of the reason for which the node is fenced.
-func (s *status) watchFence(fence func() (reason string)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.fence = fence
+	return err
 }
 
 // Readiness reports what the node is doing.
 func (s *status) Readiness() admin.Readiness {
 	s.mu.Lock()
-	r := admin.Readiness{Ready: s.ready, Phase: s.phase, Done: s.done, Total: s.total, Node: s.node}
-	failed, warns, behind := s.failed, s.warns, s.behind
-	fence, check, public := s.fence, s.check, s.public
-	r.Opening = s.longest()
-	if s.lease != nil {
-		r.Warnings = append(r.Warnings, "the lease in etcd is lost: "+s.lease.Error())
+	r := admin.Readiness{Ready: s.ready, Phase: s.phase, Done: s.done, Total: s.total, Node: s.node, Opening: s.longest()}
+	lease := s.lease
+	s.mu.Unlock()
+	if lease != nil {
+		r.Warnings = append(r.Warnings, "the lease in etcd is lost: "+lease.Error())
 		// An etcd that is merely away must not take every node out of its load balancer.
-		if r.Ready && !errors.Is(s.lease, meta.ErrUnavailable) && !errors.Is(s.lease, meta.ErrOutcomeUnknown) {
+		if r.Ready && !errors.Is(lease, meta.ErrUnavailable) && !errors.Is(lease, meta.ErrOutcomeUnknown) {
 			r.Ready, r.Phase = false, "retaking the lease in etcd"
 		}
 	}
-	s.mu.Unlock()
-	if r.Ready && fence != nil {
-		if reason := fence(); reason != "" {
-			r.Ready, r.Phase = false, reason
-		}
-	}
-	if r.Ready && check != nil {
-		if err := check(); err != nil {
-			r.Ready, r.Phase = false, err.Error()
-		}
-	}
-	if failed != nil {
-		r.Failed = failed()
-	}
-	if behind != nil {
-		r.ReplicasBehind, r.CatchingUp = behind()
-	}
-	if public != nil {
-		r.PublicWarnings = public()
-		r.Warnings = append(r.Warnings, r.PublicWarnings...)
-	}
-	for _, warn := range warns {
-		r.Warnings = append(r.Warnings, warn()...)
+	r.PublicWarnings = s.failures.Warnings()
+	r.Warnings = append(r.Warnings, r.PublicWarnings...)
+	for _, add := range s.readiness.All() {
+		add(&r)
 	}
 	return r
 }
 
-// Overview describes the node and what it hosts.
-func (s *status) Overview() admin.Overview { return s.overview() }
+// Overview describes the node and what it hosts, as far as that is open.
+func (s *status) Overview() admin.Overview {
+	o := admin.Overview{
+		Node: s.node, Healthy: s.Health() == nil, Readiness: s.Readiness(),
+		Listeners: []admin.Listener{}, Groups: []admin.Group{}, Topics: []backend.TopicUsage{},
+	}
+	for _, add := range s.overview.All() {
+		add(&o)
+	}
+	return o
+}
 
 // namedOpening is how many of the partitions being opened are named.
 const namedOpening = 5
@@ -132,16 +110,7 @@ func (s *status) Opening(name string) (opened func()) {
 
 // warn adds a source of warnings about what clients are refused.
 func (s *status) warn(warnings func() []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.warns = append(s.warns, warnings)
-}
-
-// warnAnyone sets the source of the warnings that need no login.
-func (s *status) warnAnyone(warnings func() []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.public = warnings
+	s.readiness.Add(func(r *admin.Readiness) { r.Warnings = append(r.Warnings, warnings()...) })
 }
 
 // Enter begins a phase with a number of steps.
@@ -150,20 +119,6 @@ func (s *status) Enter(phase string, total int) {
 	s.phase, s.done, s.total, s.ready = phase, 0, total, false
 	s.mu.Unlock()
 	s.progress(phase, 0, total)
-}
-
-// watch sets the source of failed partitions.
-func (s *status) watch(failed func() []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.failed = failed
-}
-
-// watchReplicas sets the source of replicas that are not in sync.
-func (s *status) watchReplicas(behind func() (replicas int, sinceStart bool)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.behind = behind
 }
 
 // Step counts one step of the phase, and returns how many are done.

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/service/cluster/controller"
 	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
@@ -53,16 +54,16 @@ func (n *partitionStage) openPartitions(ctx context.Context) error {
 	c := n.config
 	n.backlogs = n.newBacklogGuard()
 	n.partitions = hosting.New(hosting.Options{
-		Env: n.env, Data: n.data, Meta: n.meta, Member: n.member, Catalog: n.catalog, Progress: n.status, Tier: n.tier,
+		Env: n.env, Data: n.data, Inventory: n.inventory, Meta: n.meta, Member: n.member, Catalog: n.catalog, Progress: n.status, Tier: n.tier,
 		LogSettings: c.LogSettings, JournalFrom: c.JournalFrom, Mirror: n.watchMirror, Holds: n.holds().OfPartition,
 		Outdated: n.cluster != nil && n.cluster.Outdated(), Admit: n.backlogs.AdmitRecords,
 	})
 	n.undo("partitions", n.partitions.Close)
 	n.undo("work in the background", n.env.Stop)
-	n.show(func(s *shown) { s.partitions = n.partitions })
+	n.status.overview.Add(func(o *admin.Overview) { o.Disk, o.Topics = n.partitions.Overview() })
 	n.status.warn(n.partitions.Warnings)
 	n.watchMemory()
-	n.status.watch(n.partitions.Failed)
+	n.status.readiness.Add(func(r *admin.Readiness) { r.Failed = n.partitions.Failed() })
 	if err := n.partitions.Open(ctx); err != nil {
 		return err
 	}

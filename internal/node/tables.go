@@ -9,7 +9,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/job/capture"
 	"github.com/tidemark-io/tidemark/internal/job/lake/lakehost"
-	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver/grpcauth"
 	"github.com/tidemark-io/tidemark/internal/listener/registryapi"
@@ -124,9 +123,7 @@ func (n *listenerStage) openFlight(ctx context.Context) error {
 		TLS:           auth.ProtocolOf(c.Tables.Flight.Listen).TLS(), Finished: finished, Log: n.log,
 	})
 	n.serve("the Flight listener", func() error { return server.Serve(l) }, server.Shutdown)
-	n.show(func(s *shown) {
-		s.listeners = append(s.listeners, admin.Listener{Name: "flight", Address: l.Addr().String(), Advertised: n.flightAdvertised})
-	})
+	n.showListener("flight", l.Addr(), n.flightAdvertised)
 	n.log.Info("Flight listener", "address", l.Addr(), "advertised", n.flightAdvertised)
 	return nil
 }

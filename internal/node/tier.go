@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
-	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
@@ -17,11 +16,7 @@ func (n *partitionStage) openTier(context.Context) error {
 	c := n.config
 	n.tier = tier.New(tier.Options{
 		Meta: n.meta, Store: n.streams.MarkedBucket(), FS: c.FS, Now: n.env.Now,
-		Logs: func(yield func(*partition.Log) bool) { n.partitions.All()(yield) },
-		Leads: func(l *partition.Log) bool {
-			led, _ := n.partitions.Find(l.TopicID(), l.Index())
-			return led == l
-		},
+		Logs: n.inventory.All, Leads: n.inventory.Leads,
 		Enabled:  func(s *meta.State, t *meta.Topic) bool { return n.catalog.Definition(s, t).Config.RemoteStorageEnable },
 		Interval: c.TierInterval, CopyBytesPerSecond: c.TierCopyRate, CacheBytes: n.memory.Bytes(memplan.TierCache),
 		EraseAfter: hosting.ErasureChecks * c.RetentionCheck, Events: observe.Tier(n.env.Reg, n.env.Log), Failures: n.env.Failures,

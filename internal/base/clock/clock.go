@@ -6,6 +6,7 @@ package clock
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -26,7 +27,7 @@ type Clock struct {
 	verdict atomic.Pointer[verdict]
 	// comparing holds a token during a comparison. Only its holder replaces the verdict.
 	comparing   chan struct{}
-	isSuspended func() bool // may be nil
+	suspensions hooks.List[func() bool]
 }
 
 // verdict is the outcome of the comparisons so far. It is immutable.
@@ -119,11 +120,11 @@ func (c *Clock) IsKnown() bool { return c.verdict.Load().isKnown }
 // second condition is needed because the other clocks may be the wrong ones, as when there is only the store's.
 // It is also false during a suspension.
 func (c *Clock) MayExpire() bool {
-	return c.State().MayExpire && (c.isSuspended == nil || !c.isSuspended())
+	return c.State().MayExpire && !slices.ContainsFunc(c.suspensions.All(), func(isSuspended func() bool) bool { return isSuspended() })
 }
 
-// SuspendExpiry makes [Clock.MayExpire] false while isSuspended is true, which must not block. Call it before the clock is shared.
-func (c *Clock) SuspendExpiry(isSuspended func() bool) { c.isSuspended = isSuspended }
+// SuspendExpiry makes [Clock.MayExpire] false while isSuspended is true, which must not block.
+func (c *Clock) SuspendExpiry(isSuspended func() bool) { c.suspensions.Add(isSuspended) }
 
 // State describes a clock at one moment.
 type State struct {

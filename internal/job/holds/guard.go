@@ -46,7 +46,7 @@ type verdict struct {
 	stopsCopies bool
 }
 
-// NewGuard calls none of its arguments yet. disk returns zeros if the free space is unknown, and nothing is then refused.
+// NewGuard returns a guard. disk returns zeros if the free space is unknown, and nothing is then refused.
 func NewGuard(holds *Holds, logs Logs, disk func() backend.DiskSpace, log *slog.Logger) *Guard {
 	g := &Guard{disk: disk, backlogs: func() map[source]*backlog { return holds.backlogs(logs) }, log: ratelog.New(log)}
 	g.last.Store(&verdict{})

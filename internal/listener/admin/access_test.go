@@ -36,7 +36,7 @@ func TestEveryRouteRefusesAnonymousAndRightlessCallers(t *testing.T) {
 		r, w := httptest.NewRequest(method, "http://localhost"+path, nil), httptest.NewRecorder()
 		r.RemoteAddr = "127.0.0.1:1"
 		r.Header.Set("Authorization", authorization)
-		handler(o).ServeHTTP(w, r)
+		New(o).http.Handler.ServeHTTP(w, r)
 		return w
 	}
 	alice := securitytest.Basic("alice", securitytest.Password)

@@ -9,36 +9,44 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
-// Console is a web application that shows data and takes actions. It is served to callers who have logged in, and to others
-// only as its fields allow; the rest get the status page at /.
-type Console struct {
-	// Handler answers /, /static/ and /api/.
-	Handler http.Handler
+// Admission says who may use the console and the APIs: callers who have logged in, and others only as Local and Hosts allow.
+type Admission struct {
+	// Authenticator is that of [Options].
+	Authenticator Authenticator
 	// Local admits callers on this machine who use a loopback name and no proxy.
 	Local bool
 	// Hosts admits every caller who uses one of these host names. A page of another site cannot, even by DNS rebinding.
 	Hosts []string
 }
 
-func (c *Console) admits(r *http.Request) bool {
+func (a Admission) admits(r *http.Request) bool {
 	if s := auth.FromContext(r.Context()); s != nil && (s.Principal != auth.Anonymous || s.Scope != nil) {
 		return true
 	}
-	return (c.Local && IsLocal(r)) ||
-		slices.ContainsFunc(c.Hosts, func(host string) bool { return strings.EqualFold(hostName(host), hostName(r.Host)) })
+	return (a.Local && IsLocal(r)) ||
+		slices.ContainsFunc(a.Hosts, func(host string) bool { return strings.EqualFold(hostName(host), hostName(r.Host)) })
 }
 
 func hostName(host string) string { return (&url.URL{Host: host}).Hostname() }
 
-// or serves the console to those it admits. A nil Console admits nobody.
-func (c *Console) or(otherwise http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if c != nil && c.admits(r) {
-			c.Handler.ServeHTTP(w, r)
-		} else {
-			otherwise.ServeHTTP(w, r)
-		}
-	})
+var consolePatterns = []string{"GET /static/", "GET /api/", "POST /api/", "PATCH /api/", "DELETE /api/"}
+
+// ConsoleRoutes pass /, /static/ and /api/ to console for the callers that rule admits. The rest get the status page at /.
+func ConsoleRoutes(rule Admission, console http.Handler) Routes {
+	or := func(otherwise http.Handler) http.Handler {
+		return signedIn.guard(rule.Authenticator, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if rule.admits(r) {
+				console.ServeHTTP(w, r)
+			} else {
+				otherwise.ServeHTTP(w, r)
+			}
+		}))
+	}
+	routes := Routes{"GET /{$}": or(soon(page()))}
+	for _, pattern := range consolePatterns {
+		routes[pattern] = or(http.HandlerFunc(consoleClosed))
+	}
+	return routes
 }
 
 func consoleClosed(w http.ResponseWriter, _ *http.Request) {

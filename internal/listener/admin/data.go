@@ -5,11 +5,10 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync/atomic"
 )
 
 // DataAPI is the routes by which applications send events and read tables. Unlike an [API] it takes API tokens, also as the
-// query parameter "token", and the pages of some other origins. Until [DataAPI.Serve] is called it answers 503.
+// query parameter "token", and the pages of some other origins.
 type DataAPI struct {
 	// Paths are the patterns of an http.ServeMux that cover its routes.
 	Paths []string
@@ -20,24 +19,31 @@ type DataAPI struct {
 	BeaconPaths []string
 	// WriteError writes a refusal in the form that the clients of a route expect.
 	WriteError func(w http.ResponseWriter, r *http.Request, status int, message string)
-
-	handler atomic.Pointer[http.Handler]
 }
 
-// Serve sets the handler, which finds the caller with auth.FromContext and checks its rights. With nil the API answers 503 again.
-func (d *DataAPI) Serve(h http.Handler) { d.handler.Store(&h) }
+// Unavailable stands in for the routes while the node starts or stops.
+func (d DataAPI) Unavailable() http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		d.WriteError(w, r, http.StatusServiceUnavailable, unavailable)
+	})
+}
 
-func (d *DataAPI) guard(authenticator Authenticator, rule *Console) http.Handler {
+// Routes pass the callers that rule admits to h, which finds them with auth.FromContext and checks their rights.
+func (d DataAPI) Routes(rule Admission, h http.Handler) Routes {
+	routes, guarded := Routes{}, d.guard(rule, h)
+	for _, path := range d.Paths {
+		routes[path] = guarded
+	}
+	return routes
+}
+
+func (d DataAPI) guard(rule Admission, next http.Handler) http.Handler {
 	admitted := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h := d.handler.Load()
-		switch {
-		case !rule.admits(r):
+		if !rule.admits(r) {
 			d.WriteError(w, r, http.StatusForbidden, "at this address a request needs a token; 'tidemark token create' makes one")
-		case h == nil || *h == nil:
-			d.WriteError(w, r, http.StatusServiceUnavailable, "the server is starting or stopping, or is rejoining its cluster; try again")
-		default:
-			(*h).ServeHTTP(w, r)
+			return
 		}
+		next.ServeHTTP(w, r)
 	})
 	return soon(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -64,7 +70,7 @@ func (d *DataAPI) guard(authenticator Authenticator, rule *Console) http.Handler
 			r.Header.Set("Authorization", "Bearer "+token)
 		}
 		refuse := func(w http.ResponseWriter, status int, message string) { d.WriteError(w, r, status, message) }
-		access{tokens: true}.guardWith(authenticator, admitted, refuse).ServeHTTP(w, r)
+		access{tokens: true}.guardWith(rule.Authenticator, admitted, refuse).ServeHTTP(w, r)
 	}))
 }
 

@@ -12,5 +12,5 @@
 //	PUT /groupmetrics  changes it, for callers on this machine only; the body is off, group or partition
 //	GET /debug/pprof/  profiles, for callers on this machine only
 //
-// It knows the node only through [Status], which it declares, and imports no other room.
+// It knows the node only through [Status]. The console and the APIs add their routes with [Server.Mount].
 package admin

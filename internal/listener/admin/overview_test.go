@@ -37,7 +37,7 @@ func TestTheStatusIsJSON(t *testing.T) {
 func TestThePageHoldsAllThatItNeeds(t *testing.T) {
 	r := httptest.NewRequest(http.MethodGet, "http://10.0.0.1:9180/", nil)
 	w := httptest.NewRecorder()
-	handler(Options{Status: fixedStatus{}}).ServeHTTP(w, r)
+	New(Options{Status: fixedStatus{}}).http.Handler.ServeHTTP(w, r)
 	require.Equal(t, http.StatusOK, w.Code)
 	require.Equal(t, "text/html; charset=utf-8", w.Header().Get("Content-Type"))
 	require.Regexp(t, `^default-src 'none'; connect-src 'self'; .*style-src 'sha256-[^']{44}'; script-src 'sha256-[^']{44}'$`,

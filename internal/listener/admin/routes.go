@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"maps"
 	"net/http"
 	"net/http/pprof"
 
@@ -14,7 +15,7 @@ type route struct {
 	handler http.Handler
 }
 
-// routes lists everything that the server answers.
+// routes lists what every server answers.
 func routes(o Options) []route {
 	// Profiles expose what clients sent, so they need the right with which a user could grant themselves any other.
 	profile := func(name string, h http.HandlerFunc) route {
@@ -25,15 +26,15 @@ func routes(o Options) []route {
 		{"GET /readyz", public, soon(ready(o.Status))},
 		{"GET /insync", public, soon(inSync(o.Status))},
 		{"GET /status", onCluster(auth.Describe), soon(overview(o.Status))},
-		{"GET /{$}", signedIn, o.Console.or(soon(page()))},
+		{"GET /{$}", signedIn, soon(page())},
 		profile("", pprof.Index),
 		profile("cmdline", pprof.Cmdline),
 		profile("profile", pprof.Profile),
 		profile("symbol", pprof.Symbol),
 		profile("trace", pprof.Trace),
 	}
-	for _, pattern := range []string{"GET /static/", "GET /api/", "POST /api/", "PATCH /api/", "DELETE /api/"} {
-		all = append(all, route{pattern, signedIn, o.Console.or(http.HandlerFunc(consoleClosed))})
+	for _, pattern := range consolePatterns {
+		all = append(all, route{pattern, signedIn, http.HandlerFunc(consoleClosed)})
 	}
 	if o.LogLevel != nil {
 		all = append(all,
@@ -51,11 +52,32 @@ func routes(o Options) []route {
 	return all
 }
 
-func handler(o Options) http.Handler {
-	mux := http.NewServeMux()
+// Routes has a handler for each of some patterns of an http.ServeMux.
+type Routes map[string]http.Handler
+
+// Routes returns the health checks, the metrics, the status page and the switches.
+func (o Options) Routes() Routes {
+	all := Routes{}
 	for _, r := range routes(o) {
-		mux.Handle(r.pattern, r.access.guard(o.Authenticator, r.handler))
+		all[r.pattern] = r.access.guard(o.Authenticator, r.handler)
 	}
-	o.APIs.mount(mux, o.Authenticator)
-	return mux
+	return all
+}
+
+// router serves some routes. It never changes.
+type router struct {
+	*http.ServeMux
+	routes Routes
+}
+
+// newRouter takes the last handler of each pattern.
+func newRouter(all ...Routes) *router {
+	r := &router{http.NewServeMux(), Routes{}}
+	for _, routes := range all {
+		maps.Copy(r.routes, routes)
+	}
+	for pattern, h := range r.routes {
+		r.Handle(pattern, h)
+	}
+	return r
 }

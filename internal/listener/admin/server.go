@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
@@ -67,12 +68,6 @@ type Options struct {
 	// Authenticator identifies callers; nil admits everyone to everything.
 	Authenticator Authenticator
 
-	// Console replaces the status page for the callers that it admits; nil is none.
-	Console *Console
-
-	// APIs are the REST services; nil is none.
-	APIs *APIs
-
 	// MaxPendingConnections bounds the connections that are idle or have not logged in; 0 is 1024. Beyond it, the oldest of the
 	// host that has the most is closed.
 	MaxPendingConnections int
@@ -91,15 +86,17 @@ const (
 
 // Server answers administrators and their tools.
 type Server struct {
-	http http.Server
+	http   http.Server
+	router atomic.Pointer[router]
 }
 
-// New returns a server that serves nothing yet.
+// New returns a server with [Options.Routes]. It accepts no connection before [Server.Serve].
 func New(o Options) *Server {
 	s := &Server{}
+	s.router.Store(newRouter(o.Routes()))
 	conns := &connections{capacity: cmp.Or(o.MaxPendingConnections, defaultMaxPendingConnections)}
 	s.http = http.Server{
-		Handler:           handler(o),
+		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.router.Load().ServeHTTP(w, r) }),
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      profileTimeout, // the longest of all; each handler but the profiles sets its own
@@ -112,6 +109,14 @@ func New(o Options) *Server {
 		s.http.ErrorLog = slog.NewLogLogger(ratelog.New(o.Log).Handler(), slog.LevelWarn) // failed TLS handshakes
 	}
 	return s
+}
+
+// Mount adds routes, which replace those with the same patterns. unmount returns the server to the routes that it had before this call.
+// Neither may run concurrently with another Mount or unmount.
+func (s *Server) Mount(routes Routes) (unmount func()) {
+	before := s.router.Load()
+	s.router.Store(newRouter(before.routes, routes))
+	return func() { s.router.Store(before) }
 }
 
 // Serve accepts connections on l until [Server.Shutdown], and then returns nil. It closes l.

@@ -35,7 +35,7 @@ func get(t *testing.T, o Options, path string, change ...func(*http.Request)) (i
 		c(r)
 	}
 	w := httptest.NewRecorder()
-	handler(o).ServeHTTP(w, r)
+	New(o).http.Handler.ServeHTTP(w, r)
 	return w.Code, w.Body.String()
 }
 

@@ -8,10 +8,10 @@ package console
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -63,13 +63,13 @@ type Backend struct {
 	SmallBatches func() []smallbatch.Client
 }
 
-// Console is an http.Handler. Until Start is called, its API tells only the progress of the start.
+// Console is an http.Handler. It takes the caller from auth.FromContext.
 type Console struct {
+	http.Handler
 	status  admin.Status
 	log     *slog.Logger
 	history *history.History
-	handler http.Handler
-	backend atomic.Pointer[Backend]
+	backend *Backend
 
 	views, downloads readers
 	statements       statements
@@ -78,29 +78,43 @@ type Console struct {
 const sampleInterval = 15 * time.Second
 
 // New returns a console whose charts come from h.
-func New(status admin.Status, h *history.History, log *slog.Logger) *Console {
-	c := &Console{status: status, log: log, history: h}
-	mux := http.NewServeMux()
-	web.Register(mux)
-	for _, r := range routes {
-		mux.HandleFunc(r.method+" /api/v1/"+r.path, func(w http.ResponseWriter, req *http.Request) { c.serve(r, w, req) })
-	}
-	c.handler = http.NewCrossOriginProtection().Handler(mux)
+func New(b *Backend, status admin.Status, h *history.History, log *slog.Logger) *Console {
+	c := &Console{backend: b, status: status, log: log, history: h}
+	c.Handler = newHandler(c.serve)
 	return c
+}
+
+// Unavailable stands in for the console while the node starts or stops. It serves the page, and its API tells only how far that is.
+func Unavailable(status admin.Status) http.Handler {
+	return newHandler(func(_ route, w http.ResponseWriter, _ *http.Request) {
+		ready := status.Readiness()
+		if ready.Total > 0 {
+			ready.Phase += fmt.Sprintf(" (%d of %d)", ready.Done, ready.Total)
+		}
+		writeAnswer(w, http.StatusServiceUnavailable, object{"error": "the server is not ready: " + ready.Phase})
+	})
 }
 
 const securityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
-// ServeHTTP takes the caller from auth.FromContext.
-func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	h := w.Header()
-	h.Set("Content-Security-Policy", securityPolicy)
-	h.Set("Cross-Origin-Resource-Policy", "same-origin")
-	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Referrer-Policy", "same-origin")
-	h.Set("Cache-Control", "no-store")
-	c.handler.ServeHTTP(deadlineWriter{w}, r)
+// newHandler serves the page, and passes the calls of the API to serve.
+func newHandler(serve func(route, http.ResponseWriter, *http.Request)) http.Handler {
+	mux := http.NewServeMux()
+	web.Register(mux)
+	for _, r := range routes {
+		mux.HandleFunc(r.method+" /api/v1/"+r.path, func(w http.ResponseWriter, req *http.Request) { serve(r, w, req) })
+	}
+	protected := http.NewCrossOriginProtection().Handler(mux)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Content-Security-Policy", securityPolicy)
+		h.Set("Cross-Origin-Resource-Policy", "same-origin")
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Referrer-Policy", "same-origin")
+		h.Set("Cache-Control", "no-store")
+		protected.ServeHTTP(deadlineWriter{w}, r)
+	})
 }
 
 // deadlineWriter gives each write its own deadline: a download may take long, but a stalled reader is dropped.
@@ -113,9 +127,9 @@ func (w deadlineWriter) Write(p []byte) (int, error) {
 
 func (w deadlineWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// Start opens the API and begins to sample the charts. The returned function ends both.
-func (c *Console) Start(b *Backend) (stop func()) {
-	c.backend.Store(b)
+// Sample samples the charts in the background, until stop is called.
+func (c *Console) Sample() (stop func()) {
+	b := c.backend
 	c.history.SampleTraffic(time.Now())
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -135,7 +149,6 @@ func (c *Console) Start(b *Backend) (stop func()) {
 		}
 	}()
 	return func() {
-		c.backend.Store(nil)
 		cancel()
 		<-done
 	}

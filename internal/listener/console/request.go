@@ -46,7 +46,7 @@ type request struct {
 }
 
 func (c *Console) serve(route route, w http.ResponseWriter, req *http.Request) {
-	r := &request{console: c, ctx: req.Context(), w: w, http: req, query: req.URL.Query(), session: auth.FromContext(req.Context()), node: c.backend.Load()}
+	r := &request{console: c, ctx: req.Context(), w: w, http: req, query: req.URL.Query(), session: auth.FromContext(req.Context()), node: c.backend}
 	r.name = r.query.Get("name")
 	answer, err := r.run(route)
 	code := http.StatusOK
@@ -56,10 +56,14 @@ func (c *Console) serve(route route, w http.ResponseWriter, req *http.Request) {
 		o["warnings"] = r.warnings
 	}
 	if answer != nil {
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(code)
-		_ = json.NewEncoder(w).Encode(answer) // the caller is gone
+		writeAnswer(w, code, answer)
 	}
+}
+
+func writeAnswer(w http.ResponseWriter, code int, answer any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	_ = json.NewEncoder(w).Encode(answer) // the caller is gone
 }
 
 func (r *request) run(route route) (_ any, err error) {
@@ -68,20 +72,13 @@ func (r *request) run(route route) (_ any, err error) {
 		return nil, refusal(http.StatusForbidden, "requests from other sites are refused")
 	}
 	rightsNames := []string{r.name}
-	if route.traits&namesTable != 0 && r.node != nil {
+	if route.traits&namesTable != 0 {
 		rightsNames = r.node.Catalog.RightsNames(r.name)
 	}
 	for _, name := range rightsNames {
 		if err := route.authorize(r.session, name); err != nil {
 			return nil, err
 		}
-	}
-	if r.node == nil {
-		ready := r.console.status.Readiness()
-		if ready.Total > 0 {
-			ready.Phase += fmt.Sprintf(" (%d of %d)", ready.Done, ready.Total)
-		}
-		return nil, refusal(http.StatusServiceUnavailable, "the server is not ready: %s", ready.Phase)
 	}
 	if route.traits&unbounded == 0 {
 		var cancel context.CancelFunc

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/hooks"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -35,10 +36,10 @@ type Dir struct {
 
 	regressed atomic.Bool // as in the last Position
 
-	// MetaFile is nil when the metadata log is not in the directory.
-	MetaFile checkedFile
-	Clean    bool // the last stop was clean
-	Taken    bool // the marker was removed: logs may have been opened
+	// FileChecks fail once a file that is open in the directory, such as the metadata log, is no longer in place.
+	FileChecks hooks.List[func() error]
+	Clean      bool // the last stop was clean
+	Taken      bool // the marker was removed: logs may have been opened
 
 	Identity logdir.Meta // zero in a new directory
 	Found    foundDirs

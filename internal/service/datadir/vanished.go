@@ -26,9 +26,6 @@ func (e *VanishedError) Error() string {
 // Unwrap returns what is missing.
 func (e *VanishedError) Unwrap() error { return e.Err }
 
-// checkedFile is a metadata log that can check that its file is still in place.
-type checkedFile interface{ CheckFile() error }
-
 // StillThere makes sure that the data directory and its metadata log are the ones that were opened.
 func (d *Dir) StillThere() error {
 	now, err := d.FS.Stat(d.Path)
@@ -40,11 +37,10 @@ func (d *Dir) StillThere() error {
 	case os.SameFile(d.opened, d.opened) && !os.SameFile(d.opened, now): // only some file systems can tell
 		return &VanishedError{Dir: d.Path}
 	}
-	if d.MetaFile == nil {
-		return nil
-	}
-	if err := d.MetaFile.CheckFile(); err != nil {
-		return &VanishedError{Dir: d.Path, Err: err}
+	for _, check := range d.FileChecks.All() {
+		if err := check(); err != nil {
+			return &VanishedError{Dir: d.Path, Err: err}
+		}
 	}
 	return nil
 }

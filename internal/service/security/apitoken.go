@@ -54,9 +54,6 @@ func apiTokenIn(authorization string) string {
 
 // apiToken returns the session of an API token.
 func (g *Gate) apiToken(ctx context.Context, host netip.Addr, secret string) (*auth.Session, error) {
-	if g.service.Policy() == nil {
-		return nil, auth.ErrUnavailable
-	}
 	session, err := g.service.tokenSession(secret, host)
 	if err == nil && g.kind != HTTP && session.Scope.Operation == auth.Write {
 		err = errTokenWrites
@@ -88,7 +85,7 @@ func (s *Service) noteToken(name, reason string) {
 // NoteRefusal tells the observer of tokens why a request was refused, if it has a stored token. It need not have been authenticated.
 func (s *Service) NoteRefusal(r *http.Request, reason string) {
 	secret := cmp.Or(r.URL.Query().Get("token"), apiTokenIn(r.Header.Get("Authorization")))
-	if secret == "" || s.Policy() == nil {
+	if secret == "" {
 		return
 	}
 	if t := s.Policy().Tokens()[sha256.Sum256([]byte(secret))]; t != nil {
@@ -155,9 +152,9 @@ func (s *Service) CheckToken(t *policy.Token) error {
 // restricts reports whether ACLs apply to the creator of a token now. A token that was made without a login, on a listener that
 // admits everyone to everything, is exempt for as long as the node has such a listener.
 func (s *Service) restricts(t *policy.Token) bool {
-	isOpen := func(p auth.Protocol) bool { return !s.options.enforces(p) }
+	isOpen := func(p auth.Protocol) bool { return !s.config.enforces(p) }
 	if t.Creator == auth.Anonymous && !t.Restricted {
-		return !slices.ContainsFunc(s.options.Listeners, isOpen)
+		return !slices.ContainsFunc(s.listeners, isOpen)
 	}
 	return s.EnforcesACLs()
 }

@@ -17,28 +17,16 @@ import (
 
 // Gate admits the clients of one listener. It is safe for concurrent use. The texts of its errors are fit for clients.
 type Gate struct {
-	service  *Service
-	options  *Options
-	kind     Kind
-	protocol auth.Protocol
-
-	guesses    guessLimiter
-	handshakes handshakeLimiter
+	*Endpoint
+	service *Service
+	guesses guessLimiter
 }
 
-// Gate returns the gate of a listener whose protocol is in [Options.Listeners].
-func (s *Service) Gate(kind Kind, p auth.Protocol) *Gate {
-	return &Gate{service: s, options: &s.options, kind: kind, protocol: p}
-}
+// Gate returns the gate of a listener whose protocol the transport was made for.
+func (s *Service) Gate(kind Kind, p auth.Protocol) *Gate { return s.GateAt(s.Endpoint(kind, p)) }
 
-// Secured reports whether the listener has TLS or SASL.
-func (g *Gate) Secured() bool { return g.protocol != auth.Plaintext }
-
-// EnforcesACLs reports whether ACLs apply to the clients of the listener.
-func (g *Gate) EnforcesACLs() bool { return g.options.enforces(g.protocol) }
-
-// String says who may enter.
-func (g *Gate) String() string { return g.options.Describe(g.kind, g.protocol) }
+// GateAt is [Service.Gate] for a listener that is open already.
+func (s *Service) GateAt(e *Endpoint) *Gate { return &Gate{Endpoint: e, service: s} }
 
 // session returns the session of a user who has just logged in.
 func (g *Gate) session(user string, host netip.Addr, expires time.Time) *auth.Session {
@@ -53,7 +41,7 @@ func (g *Gate) session(user string, host netip.Addr, expires time.Time) *auth.Se
 // unidentified is the session of a client that has shown no credentials.
 func (g *Gate) unidentified(host netip.Addr) *auth.Session {
 	switch {
-	case g.options.Authenticates(g.protocol):
+	case g.config.Authenticates(g.protocol):
 		return auth.Nobody()
 	case g.EnforcesACLs():
 		return &auth.Session{Principal: auth.Anonymous, Host: host, Authorizer: g.service.authorizer}
@@ -66,12 +54,12 @@ func (g *Gate) failed(method, user string, host netip.Addr, err error) error {
 	if user != "" && !g.service.Policy().Credentials().HasUser(user) {
 		user = "" // it may be a password typed into the wrong field
 	}
-	g.options.Events.LoginFailed(g.kind, method, user, host, err)
+	g.service.options.Events.LoginFailed(g.kind, method, user, host, err)
 	return err
 }
 
 // Mechanisms returns the SASL mechanisms that the listener offers.
-func (g *Gate) Mechanisms() []string { return g.options.mechanisms(g.protocol) }
+func (g *Gate) Mechanisms() []string { return g.config.mechanisms(g.protocol) }
 
 // Login starts a SASL exchange with one of [Gate.Mechanisms].
 func (g *Gate) Login(mechanism string, remote net.Addr) auth.Login {
@@ -86,7 +74,7 @@ func (g *Gate) Login(mechanism string, remote net.Addr) auth.Login {
 		if err != nil || !r.Done {
 			return r.Reply, nil, err
 		}
-		if limit := time.Now().Add(g.options.MaxReauth); g.options.MaxReauth > 0 && (r.Expires.IsZero() || limit.Before(r.Expires)) {
+		if limit := time.Now().Add(g.config.MaxReauth); g.config.MaxReauth > 0 && (r.Expires.IsZero() || limit.Before(r.Expires)) {
 			r.Expires = limit
 		}
 		return r.Reply, l.session(r.User, r.Expires), nil
@@ -97,9 +85,6 @@ func (g *Gate) Login(mechanism string, remote net.Addr) auth.Login {
 // Authorization header. On a SASL listener the header takes precedence over a client certificate, and an API token does on any. It may block for
 // some seconds, for a password hash, the issuer's keys or the limit on failed logins.
 func (g *Gate) Authenticate(ctx context.Context, conn *auth.Session, remote net.Addr, authorization string) (*auth.Session, error) {
-	if conn != nil && g.service.Policy() == nil {
-		return nil, auth.ErrUnavailable
-	}
 	if secret := apiTokenIn(authorization); secret != "" {
 		return g.apiToken(ctx, auth.HostOf(remote), secret)
 	}
@@ -112,7 +97,7 @@ func (g *Gate) Authenticate(ctx context.Context, conn *auth.Session, remote net.
 	host := auth.HostOf(remote)
 	scheme, value, _ := strings.Cut(authorization, " ")
 	switch value = strings.TrimSpace(value); {
-	case strings.EqualFold(scheme, "Basic") && g.options.acceptsPasswords():
+	case strings.EqualFold(scheme, "Basic") && g.config.acceptsPasswords():
 		return g.basic(ctx, host, value)
 	case strings.EqualFold(scheme, "Bearer"):
 		return g.bearer(ctx, host, value)
@@ -140,7 +125,7 @@ func (g *Gate) bearer(ctx context.Context, host netip.Addr, token string) (*auth
 	}
 	l := &login{gate: g, host: host}
 	verify := l.VerifyToken
-	if strings.HasPrefix(token, tokenPrefix) && g.options.acceptsPasswords() {
+	if strings.HasPrefix(token, tokenPrefix) && g.config.acceptsPasswords() {
 		verify = l.verifySessionToken
 	}
 	user, expires, err := verify(ctx, token)
@@ -150,7 +135,7 @@ func (g *Gate) bearer(ctx context.Context, host netip.Addr, token string) (*auth
 	return l.session(user, expires), nil
 }
 
-// AuthenticateHTTP returns the session of a request that came through [Gate.ListenHTTP].
+// AuthenticateHTTP returns the session of a request that came through [Endpoint.ListenHTTP].
 func (g *Gate) AuthenticateHTTP(r *http.Request) (*auth.Session, error) {
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
 	remote := net.TCPAddrFromAddrPort(peer)

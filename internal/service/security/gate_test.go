@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -84,6 +86,24 @@ func TestOnlyAValidClientCertificatePassesAnSSLListener(t *testing.T) {
 	require.ErrorContains(t, err, "TLS to a plaintext listener")
 }
 
+func TestBeforeItsUsersAreReadAListenerAdmitsOnlyCallersWhoNeedNoRights(t *testing.T) {
+	call := func(f *securitytest.Fixture, p auth.Protocol, authorization string) error {
+		r := httptest.NewRequest(http.MethodGet, "/metrics", nil)
+		r.Header.Set("Authorization", authorization)
+		_, err := f.Endpoint(security.HTTP, p).AuthenticateHTTP(r)
+		return err
+	}
+	f := securitytest.New(t)
+	require.NoError(t, call(f, auth.Plaintext, ""))
+	require.ErrorIs(t, call(f, auth.Plaintext, "Bearer "+security.APITokenPrefix+"x"), auth.ErrUnavailable)
+	require.ErrorIs(t, call(f, auth.SSL, ""), auth.ErrUnavailable)
+	require.ErrorIs(t, call(f, auth.SASLSSL, securitytest.Basic("admin", securitytest.Password)), auth.ErrUnavailable)
+	everywhere := securitytest.New(t, func(c *security.Config) { c.EnforceACLs = security.EnforceAll })
+	require.ErrorIs(t, call(everywhere, auth.Plaintext, ""), auth.ErrUnavailable)
+	nowhere := securitytest.New(t, func(c *security.Config) { c.EnforceACLs = security.EnforceOff })
+	require.ErrorIs(t, call(nowhere, auth.SASLSSL, ""), auth.ErrUnavailable)
+}
+
 func TestNodesAuthenticateEachOtherByTheirPublishedKeys(t *testing.T) {
 	f := securitytest.New(t)
 	replaced, second, third := f.StartNode(2), f.StartNode(2), f.StartNode(3)
@@ -91,7 +111,7 @@ func TestNodesAuthenticateEachOtherByTheirPublishedKeys(t *testing.T) {
 	dial := func(from *security.Service, to int32) func(string) (net.Conn, error) {
 		return func(address string) (net.Conn, error) { return from.Dial(t.Context(), to, address) }
 	}
-	for _, p := range f.Options.Listeners {
+	for _, p := range []auth.Protocol{auth.Plaintext, auth.SSL, auth.SASLPlaintext, auth.SASLSSL} {
 		session, err := handshake(t, f.Gate(security.Kafka, p), dial(second, 1))
 		require.NoError(t, err)
 		require.True(t, session.IsNode() && session.Unrestricted())

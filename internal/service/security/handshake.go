@@ -64,39 +64,14 @@ func (g *Gate) negotiate(nc *peekedConn, host netip.Addr) (net.Conn, *auth.Sessi
 	return conn, session, err
 }
 
-// tlsConfig runs before the expensive part of a handshake, and waits for the limit on those.
 func (g *Gate) tlsConfig(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-	if err := g.handshakes.wait(hello.Context(), auth.HostOf(hello.Conn.RemoteAddr())); err != nil {
+	if err := g.awaitHandshake(hello); err != nil {
 		return nil, err
 	}
 	if (g.kind == Kafka || g.kind == Flight) && slices.Contains(hello.SupportedProtos, nodeProtocol) {
 		return g.service.nodeTLSConfig(anyNode), nil
 	}
-	if !g.protocol.TLS() {
-		return nil, errors.New("the client sent TLS to a plaintext listener")
-	}
-	bundle := g.service.certs.Bundle()
-	config := &tls.Config{
-		MinVersion:   tls.VersionTLS12,
-		Certificates: []tls.Certificate{bundle.Certificate},
-		ClientCAs:    bundle.ClientPool,
-
-		SessionTicketsDisabled:      true, // a resumed session would outlive a replaced CA
-		DynamicRecordSizingDisabled: true,
-	}
-	if g.kind == Flight {
-		config.NextProtos = []string{"h2"}
-	}
-	if g.kind == Postgres {
-		config.NextProtos = []string{"postgresql"}
-	}
-	if g.options.acceptsCertificates(g.kind, g.protocol) {
-		config.ClientAuth = tls.RequireAndVerifyClientCert
-		if g.protocol.SASL() || g.kind == HTTP { // health probes have no certificate
-			config.ClientAuth = tls.VerifyClientCertIfGiven
-		}
-	}
-	return config, nil
+	return g.clientTLSConfig()
 }
 
 // connectionSession returns the identity that a connection proves by itself. state is nil without TLS.
@@ -113,12 +88,4 @@ func (g *Gate) connectionSession(state *tls.ConnectionState, host netip.Addr) (*
 		return g.session(user, host, time.Time{}), nil
 	}
 	return g.unidentified(host), nil
-}
-
-// ListenHTTP adds TLS to the listener of an HTTP gate, if its protocol has it.
-func (g *Gate) ListenHTTP(l net.Listener) net.Listener {
-	if !g.protocol.TLS() {
-		return l
-	}
-	return tls.NewListener(l, &tls.Config{GetConfigForClient: g.tlsConfig})
 }

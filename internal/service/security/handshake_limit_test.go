@@ -44,7 +44,7 @@ func (c connFrom) RemoteAddr() net.Addr {
 
 func TestAFloodOfHandshakesIsRefusedEvenInTheNameOfANode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var gate Gate
+		gate := Gate{Endpoint: &Endpoint{}}
 		host := netip.MustParseAddr("192.0.2.1")
 		for range 2 * handshakeBurst {
 			gate.handshakes.reserve(pending.Network(host))

@@ -26,7 +26,7 @@ func (g *Gate) Unencrypted(remote net.Addr) (*auth.Session, error) {
 // then decides who the user is. The listener must be one of SASL.
 func (g *Gate) AuthenticatePassword(ctx context.Context, remote net.Addr, user, password string) (*auth.Session, error) {
 	host := auth.HostOf(remote)
-	if g.isToken(password) || !g.options.acceptsPasswords() {
+	if g.isToken(password) || !g.config.acceptsPasswords() {
 		return g.bearer(ctx, host, password)
 	}
 	l := &login{gate: g, host: host}
@@ -38,5 +38,5 @@ func (g *Gate) AuthenticatePassword(ctx context.Context, remote net.Addr, user, 
 
 func (g *Gate) isToken(secret string) bool {
 	isJWT := strings.HasPrefix(secret, "eyJ") && strings.Count(secret, ".") == 2 // its header is a JSON object in base64
-	return IsAPIToken(secret) || strings.HasPrefix(secret, tokenPrefix) || (isJWT && g.options.acceptsTokens())
+	return IsAPIToken(secret) || strings.HasPrefix(secret, tokenPrefix) || (isJWT && g.config.acceptsTokens())
 }

@@ -9,13 +9,11 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/hooks"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/security/certs"
-	"github.com/tidemark-io/tidemark/internal/service/security/oauth"
 	"github.com/tidemark-io/tidemark/internal/service/security/policy"
 	"github.com/tidemark-io/tidemark/internal/service/security/quota"
 )
@@ -32,8 +30,8 @@ type Events struct {
 
 // Options configure a [Service].
 type Options struct {
-	Config
-	Listeners []auth.Protocol // of every listener of the node
+	Transport *Transport
+	Meta      policy.Log
 	NodeID    int32
 	Log       *slog.Logger
 	Events    Events
@@ -47,78 +45,57 @@ type Options struct {
 
 // Service is the security of one node. It is safe for concurrent use and runs no goroutine.
 type Service struct {
+	*Transport
 	options    Options
-	certs      *certs.Reloader // nil without TLS
 	mapping    certs.Mapping
 	verifier   *verifier
 	authorizer *auth.Authorizer
 	exempting  *auth.Authorizer // for tokens to whose creators no ACL applies
 	quotas     *quota.Limiter
 	identity   *nodeIdentity // nil if no listener is secured
-	store      atomic.Pointer[policy.Store]
+	store      *policy.Store
 
 	tokenObservers hooks.List[func(name, reason string)]
 }
 
-// New validates the settings and reads the files that they name. Until [Service.Start] only HTTP gates may be used, and they
-// admit nobody who needs rights.
-func New(o Options) (s *Service, err error) {
-	if err := o.Validate(o.Listeners); err != nil {
+// New reads the users, ACLs and quotas. The caller refreshes [Service.Policy] after each change of the metadata log.
+func New(o Options) (*Service, error) {
+	store, err := policy.Open(o.Meta, o.Log)
+	if err != nil {
 		return nil, err
 	}
-	s = &Service{options: o}
-	s.mapping, _ = certs.ParseMapping(o.PrincipalMapping) // validated
-	s.verifier = newVerifier(func() auth.Credentials { return s.Policy().Credentials() })
-	s.quotas = quota.NewLimiter(func() quota.Table { return s.Policy().Quotas() }, o.Events.Throttled)
-	s.authorizer = &auth.Authorizer{
-		ACLs:             func() *auth.Index { return s.Policy().ACLs() },
-		IsSuper:          s.IsSuperUser,
-		AllowUnprotected: o.AllowUnprotected,
-		Denied:           o.Events.Denied,
-	}
-	s.exempting = &auth.Authorizer{ACLs: s.authorizer.ACLs, IsSuper: func(string) bool { return true }, Denied: o.Events.Denied}
-	if o.TLSCert != "" {
-		if s.certs, err = certs.NewReloader(o.Files(), o.Log); err != nil {
-			return nil, err
-		}
-		if expiry := s.CertificateExpiry(); time.Now().After(expiry) {
-			o.Log.Error("the TLS certificate has expired; clients refuse it until it is replaced", "file", o.TLSCert, "expired", expiry)
-		}
-	}
-	if o.OAuth.JWKSURL != "" {
-		if s.verifier.oauth, err = oauth.New(o.OAuth, o.Log); err != nil {
-			return nil, err
-		}
-	}
-	if s.EnforcesACLs() || slices.ContainsFunc(o.Listeners, func(p auth.Protocol) bool { return p != auth.Plaintext }) {
+	s := &Service{Transport: o.Transport, options: o, store: store}
+	s.mapping, _ = certs.ParseMapping(s.config.PrincipalMapping) // validated
+	s.verifier = newVerifier(store.Credentials, s.oauth)
+	s.quotas = quota.NewLimiter(store.Quotas, o.Events.Throttled)
+	s.authorizer = &auth.Authorizer{ACLs: store.ACLs, IsSuper: s.IsSuperUser, AllowUnprotected: s.config.AllowUnprotected, Denied: o.Events.Denied}
+	s.exempting = &auth.Authorizer{ACLs: store.ACLs, IsSuper: func(string) bool { return true }, Denied: o.Events.Denied}
+	if s.EnforcesACLs() || slices.ContainsFunc(s.listeners, func(p auth.Protocol) bool { return p != auth.Plaintext }) {
 		s.identity, err = newNodeIdentity(o.NodeID)
 	}
 	return s, err
 }
 
-// Start loads the policy, creates the bootstrap user and publishes the node's key. The node must have joined its cluster. From
-// then on the caller refreshes [Service.Policy] after each change of the metadata log.
-func (s *Service) Start(ctx context.Context, metadata policy.Log) error {
-	log := s.options.Log
-	store, err := policy.Open(metadata, log)
-	if err != nil {
+// Register stores the bootstrap user and the node's key in the metadata. The node must have joined its cluster.
+func (s *Service) Register(ctx context.Context) error {
+	log, store := s.options.Log, s.store
+	if err := store.Refresh(); err != nil {
 		return err
 	}
-	s.store.Store(store)
 	if err := s.bootstrap(ctx); err != nil {
 		return fmt.Errorf("creating the bootstrap user: %w", err)
 	}
 	switch acls := len(store.ACLs().ACLs()); {
 	case acls > 0 && !s.EnforcesACLs():
 		log.Warn("ACLs are stored, but no listener enforces them", "acls", acls)
-	case s.EnforcesACLs() && len(store.SuperUsers())+len(s.options.SuperUsers) == 0:
+	case s.EnforcesACLs() && len(store.SuperUsers())+len(s.config.SuperUsers) == 0:
 		log.Warn("there is no super user: set TIDEMARK_BOOTSTRAP_USER=NAME:PASSWORD or super.users")
 	}
 	return s.publishKey(ctx)
 }
 
 func (s *Service) bootstrap(ctx context.Context) error {
-	name, password, ok := strings.Cut(s.options.BootstrapUser, ":")
+	name, password, ok := strings.Cut(s.config.BootstrapUser, ":")
 	if !ok {
 		return nil
 	}
@@ -141,29 +118,16 @@ func (s *Service) bootstrap(ctx context.Context) error {
 	return s.Policy().Apply(ctx, "bootstrap-user", change)
 }
 
-// Policy returns the users, ACLs and quotas. It is nil before [Service.Start].
-func (s *Service) Policy() *policy.Store { return s.store.Load() }
+// Policy returns the users, ACLs and quotas.
+func (s *Service) Policy() *policy.Store { return s.store }
 
 // IsSuperUser reports whether a principal is exempt from ACLs.
 func (s *Service) IsSuperUser(principal string) bool {
-	return s.Policy().SuperUsers()[principal] || slices.Contains(s.options.SuperUsers, principal)
+	return s.Policy().SuperUsers()[principal] || slices.Contains(s.config.SuperUsers, principal)
 }
 
 // Quotas returns the limiter that all listeners charge.
 func (s *Service) Quotas() *quota.Limiter { return s.quotas }
-
-// EnforcesACLs reports whether any listener does.
-func (s *Service) EnforcesACLs() bool {
-	return slices.ContainsFunc(s.options.Listeners, s.options.enforces)
-}
-
-// CertificateExpiry returns when the certificate in use expires, or the zero time without TLS.
-func (s *Service) CertificateExpiry() time.Time {
-	if s.certs == nil {
-		return time.Time{}
-	}
-	return s.certs.Bundle().Certificate.Leaf.NotAfter
-}
 
 // Originals is the list to which a part adds itself if it copies the data of one resource to another.
 func (s *Service) Originals() *auth.Originals { return &s.authorizer.Originals }

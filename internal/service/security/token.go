@@ -44,7 +44,7 @@ func (g *Gate) Exchange(s *auth.Session, authorization string) (string, error) {
 		return "", err
 	}
 	user := s.UserName()
-	claims := tokenClaims{user, time.Now().Add(tokenLifetime).Unix(), g.options.NodeID, g.service.verifier.fingerprint(user)}
+	claims := tokenClaims{user, time.Now().Add(tokenLifetime).Unix(), g.service.options.NodeID, g.service.verifier.fingerprint(user)}
 	token, err := jwt.Signed(signer).Claims(claims).Serialize()
 	return "Bearer " + tokenPrefix + token, err
 }

@@ -27,8 +27,9 @@ type verifier struct {
 	verified sync.Map
 }
 
-func newVerifier(credentials func() auth.Credentials) *verifier {
-	return &verifier{credentials: credentials, secret: []byte(rand.Text()), hashing: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
+func newVerifier(credentials func() auth.Credentials, tokens *oauth.Validator) *verifier {
+	hashing := make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
+	return &verifier{credentials: credentials, oauth: tokens, secret: []byte(rand.Text()), hashing: hashing}
 }
 
 func (v *verifier) mac(text string) []byte {

@@ -41,12 +41,13 @@ func Config(ca *authtest.CA, issuer *authtest.Issuer) security.Config {
 // Fixture is the started service of node 1, with [Config] and the user "alice", who has no rights.
 type Fixture struct {
 	*security.Service
-	CA      *authtest.CA
-	Issuer  *authtest.Issuer
-	Meta    *meta.Log
-	Options security.Options
+	CA     *authtest.CA
+	Issuer *authtest.Issuer
+	Meta   *meta.Log
+	config security.Config
 
 	t        testing.TB
+	events   security.Events
 	mu       sync.Mutex
 	failures error
 }
@@ -59,21 +60,18 @@ func New(t testing.TB, adjust ...func(*security.Config)) *Fixture {
 	f.Meta, err = meta.Open(t.Context(), backend, meta.Options{Node: 1})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, errors.Join(f.Meta.Close(), backend.Close())) })
-	f.Options = security.Options{
-		Config: Config(f.CA, f.Issuer), Log: slog.New(slog.DiscardHandler),
-		Listeners: []auth.Protocol{auth.Plaintext, auth.SSL, auth.SASLPlaintext, auth.SASLSSL},
-		Events: security.Events{
-			Denied:    func(*auth.Session, *auth.DeniedError) {},
-			Throttled: func(quota.Kind, time.Duration) {},
-			LoginFailed: func(_ security.Kind, _, _ string, _ netip.Addr, err error) {
-				f.mu.Lock()
-				defer f.mu.Unlock()
-				f.failures = errors.Join(f.failures, err)
-			},
+	f.config = Config(f.CA, f.Issuer)
+	f.events = security.Events{
+		Denied:    func(*auth.Session, *auth.DeniedError) {},
+		Throttled: func(quota.Kind, time.Duration) {},
+		LoginFailed: func(_ security.Kind, _, _ string, _ netip.Addr, err error) {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.failures = errors.Join(f.failures, err)
 		},
 	}
 	for _, change := range adjust {
-		change(&f.Options.Config)
+		change(&f.config)
 	}
 	f.Service = f.StartNode(1)
 	f.SetPassword("alice", Password)
@@ -82,11 +80,12 @@ func New(t testing.TB, adjust ...func(*security.Config)) *Fixture {
 
 // StartNode starts a further service on the same metadata. Services see each other's changes after a refresh of their policy.
 func (f *Fixture) StartNode(id int32) *security.Service {
-	o := f.Options
-	o.NodeID = id
-	s, err := security.New(o)
+	log := slog.New(slog.DiscardHandler)
+	transport, err := security.NewTransport(f.config, []auth.Protocol{auth.Plaintext, auth.SSL, auth.SASLPlaintext, auth.SASLSSL}, log)
 	require.NoError(f.t, err)
-	require.NoError(f.t, s.Start(f.t.Context(), f.Meta))
+	s, err := security.New(security.Options{Transport: transport, Meta: f.Meta, NodeID: id, Log: log, Events: f.events})
+	require.NoError(f.t, err)
+	require.NoError(f.t, s.Register(f.t.Context()))
 	return s
 }
 

@@ -63,17 +63,21 @@ type Log interface {
 	Compact(context.Context, kafkalog.CompactionOptions) (kafkalog.CompactionResult, error)
 }
 
+// Env is what a [Cleaner] asks and tells its node.
+type Env struct {
+	Log     *slog.Logger
+	Metrics observe.CleanerMetrics
+	// Contended reports whether appends wait for the disk. Without a rate limit, passes then slow down.
+	Contended func() bool
+	// Failures takes the outcome of each pass. It may be nil.
+	Failures *failing.Tracker
+}
+
 // Cleaner chooses logs and runs their passes.
 type Cleaner[L Log] struct {
-	// Contended, if set before Run, reports whether appends wait for the disk. Without a rate limit, passes then slow down.
-	Contended func() bool
-	// Failures, if set before Run, takes the outcome of each pass.
-	Failures *failing.Tracker
-
 	config  Config
 	logs    func() iter.Seq[L]
-	log     *slog.Logger
-	metrics observe.CleanerMetrics
+	env     Env
 	limiter *rate.Limiter
 
 	choosing sync.Mutex
@@ -91,13 +95,13 @@ type failure struct {
 }
 
 // New returns a cleaner of the given logs. The configuration has its defaults filled in.
-func New[L Log](c Config, logs func() iter.Seq[L], log *slog.Logger, metrics observe.CleanerMetrics) *Cleaner[L] {
+func New[L Log](c Config, logs func() iter.Seq[L], env Env) *Cleaner[L] {
 	limit := rate.Inf
 	if c.MaxBytesPerSecond > 0 {
 		limit = rate.Limit(c.MaxBytesPerSecond)
 	}
 	return &Cleaner[L]{
-		config: c, logs: logs, log: log, metrics: metrics, limiter: rate.NewLimiter(limit, burstBytes),
+		config: c, logs: logs, env: env, limiter: rate.NewLimiter(limit, burstBytes),
 		busy: map[L]bool{}, failed: map[L]failure{},
 	}
 }
@@ -105,7 +109,7 @@ func New[L Log](c Config, logs func() iter.Seq[L], log *slog.Logger, metrics obs
 // Run cleans until ctx ends, and returns when its passes have stopped.
 func (c *Cleaner[L]) Run(ctx context.Context) {
 	if c.config.Disabled {
-		c.log.Warn("log.cleaner.enable is false: compacted topics, the internal ones included, grow without limit")
+		c.env.Log.Warn("log.cleaner.enable is false: compacted topics, the internal ones included, grow without limit")
 		return
 	}
 	var threads sync.WaitGroup
@@ -166,8 +170,8 @@ func (c *Cleaner[L]) survey() []L {
 	for l := range failed { // deleted, or no longer in need of a pass
 		c.record(l, nil)
 	}
-	c.metrics.DirtyBytes.Set(float64(dirtyBytes))
-	c.metrics.MaxDirtyRatio.Set(maxRatio)
+	c.env.Metrics.DirtyBytes.Set(float64(dirtyBytes))
+	c.env.Metrics.MaxDirtyRatio.Set(maxRatio)
 	return slices.SortedFunc(maps.Keys(due), func(a, b L) int { return cmp.Compare(due[b], due[a]) })
 }
 
@@ -181,12 +185,12 @@ func (c *Cleaner[L]) clean(ctx context.Context, l L) bool {
 	case ctx.Err() != nil:
 		return false
 	case err != nil:
-		c.metrics.Failures.Inc()
-		c.log.Error("compaction failed and will be retried", "partition", l.String(), "error", err)
+		c.env.Metrics.Failures.Inc()
+		c.env.Log.Error("compaction failed and will be retried", "partition", l.String(), "error", err)
 	case done.Installed:
-		c.metrics.PassSeconds.Observe(took.Seconds())
-		c.metrics.ReclaimedBytes.Add(float64(max(done.BytesBefore-done.BytesAfter, 0)))
-		c.log.Info("log compacted", "partition", l.String(), "bytes_before", done.BytesBefore, "bytes_after", done.BytesAfter,
+		c.env.Metrics.PassSeconds.Observe(took.Seconds())
+		c.env.Metrics.ReclaimedBytes.Add(float64(max(done.BytesBefore-done.BytesAfter, 0)))
+		c.env.Log.Info("log compacted", "partition", l.String(), "bytes_before", done.BytesBefore, "bytes_after", done.BytesAfter,
 			"clean_below", done.CleanBelow, "took", took)
 	}
 	c.record(l, err)
@@ -195,7 +199,7 @@ func (c *Cleaner[L]) clean(ctx context.Context, l L) bool {
 
 // record releases a log, and after a failure doubles the time until its next pass.
 func (c *Cleaner[L]) record(l L, err error) {
-	c.Failures.ReportPass(failing.OfPartition(failing.Compaction, l.String()), max(maxRetryDelay, c.config.Backoff), err)
+	c.env.Failures.ReportPass(failing.OfPartition(failing.Compaction, l.String()), max(maxRetryDelay, c.config.Backoff), err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.busy, l)
@@ -206,12 +210,12 @@ func (c *Cleaner[L]) record(l L, err error) {
 		delay := backoff.Policy{Min: c.config.Backoff, Max: maxRetryDelay}.Delay(count)
 		c.failed[l] = failure{err, count + 1, time.Now().Add(delay)}
 	}
-	c.metrics.Uncleanable.Set(float64(len(c.failed)))
+	c.env.Metrics.Uncleanable.Set(float64(len(c.failed)))
 }
 
 func (c *Cleaner[L]) throttle(ctx context.Context, bytes int) error {
-	backoff.Yield(c.config.MaxBytesPerSecond <= 0 && c.Contended != nil && c.Contended(), backoff.YieldPause)
-	c.metrics.IOBytes.Add(float64(bytes))
+	backoff.Yield(c.config.MaxBytesPerSecond <= 0 && c.env.Contended(), backoff.YieldPause)
+	c.env.Metrics.IOBytes.Add(float64(bytes))
 	for ; bytes > 0; bytes -= burstBytes {
 		if err := c.limiter.WaitN(ctx, min(bytes, burstBytes)); err != nil {
 			return err

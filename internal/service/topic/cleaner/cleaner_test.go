@@ -44,7 +44,7 @@ func (l *fakeLog) Compact(ctx context.Context, o kafkalog.CompactionOptions) (ka
 // runForAnHour runs on the fake clock of a synctest bubble.
 func runForAnHour(t *testing.T, config Config, logs ...*fakeLog) *Cleaner[*fakeLog] {
 	c := New(config.WithDefaults(0), func() iter.Seq[*fakeLog] { return slices.Values(logs) },
-		slog.New(slog.DiscardHandler), observe.Cleaner(prometheus.NewRegistry()))
+		Env{Log: slog.New(slog.DiscardHandler), Metrics: observe.Cleaner(prometheus.NewRegistry()), Contended: func() bool { return false }})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
 	c.Run(ctx)
@@ -80,7 +80,7 @@ func TestAPassYieldsToAppendsUnlessItsRateIsSet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pause := func(config Config, contended bool) time.Duration {
 			c := runForAnHour(t, config)
-			c.Contended = func() bool { return contended }
+			c.env.Contended = func() bool { return contended }
 			began := time.Now()
 			require.True(t, c.clean(t.Context(), &fakeLog{dirty: 1}))
 			return time.Since(began)

@@ -3,8 +3,6 @@ package hosting
 import (
 	"context"
 	"errors"
-	"iter"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,15 +25,16 @@ type Options struct {
 	// Outdated says that the data directory is an old copy, and that the metadata counts none of its replicas as in sync.
 	Outdated bool
 
-	Env      *service.Env
-	Data     *datadir.Dir
-	Meta     *meta.Log
-	Member   *meta.Member
-	Catalog  *topicview.Catalog
-	Progress Progress
-	Tier     partition.Tier
-	Holds    partition.Holds // may be nil
-	Admit    partition.Admit // likewise
+	Env       *service.Env
+	Data      *datadir.Dir
+	Inventory *Inventory
+	Meta      *meta.Log
+	Member    *meta.Member
+	Catalog   *topicview.Catalog
+	Progress  Progress
+	Tier      partition.Tier
+	Holds     partition.Holds // may be nil
+	Admit     partition.Admit // likewise
 	// Mirror returns [partition.Options].Mirror for a log. It may be nil.
 	Mirror func(topic string, id meta.TopicID, index int32) func() partition.Mirror
 
@@ -72,16 +71,16 @@ type Progress interface {
 
 // Set is the open partitions of a node. It is safe for concurrent use.
 type Set struct {
+	*Inventory
 	config  Options
 	env     *service.Env
 	data    *datadir.Dir
 	meta    *meta.Log
 	catalog *topicview.Catalog
 
-	defaults   sync.RWMutex // taken before names
-	names      nameLocks
-	partitions *partitions
-	external   hooks.List[External]
+	defaults sync.RWMutex // taken before names
+	names    nameLocks
+	external hooks.List[External]
 
 	logEnv          *kafkalog.Env
 	logEvents       partition.Events
@@ -104,7 +103,7 @@ type Set struct {
 
 // New returns a set without open logs. The caller calls [Set.Open], and [Set.Close] even if that fails.
 func New(o Options) *Set {
-	s := &Set{config: o, env: o.Env, data: o.Data, meta: o.Meta, catalog: o.Catalog, partitions: newPartitions()}
+	s := &Set{Inventory: o.Inventory, config: o, env: o.Env, data: o.Data, meta: o.Meta, catalog: o.Catalog}
 	s.replicasChanged = make(chan struct{}, 1)
 	s.openEngine()
 	return s
@@ -118,7 +117,7 @@ func (s *Set) Close(context.Context) error {
 // Find returns the log of a partition that this node leads. The errors are those of [backend.Backend].
 func (s *Set) Find(id meta.TopicID, index int32) (*partition.Log, error) {
 	l, err := s.partitions.find(id, index)
-	if (err == nil && l.Replica() != nil && !l.Leads()) || (errors.Is(err, backend.ErrUnknownTopicID) && s.pending(id)) {
+	if (err == nil && follows(l)) || (errors.Is(err, backend.ErrUnknownTopicID) && s.pending(id)) {
 		return nil, backend.ErrNotLeader
 	}
 	if err != nil {
@@ -127,22 +126,11 @@ func (s *Set) Find(id meta.TopicID, index int32) (*partition.Log, error) {
 	return l, nil
 }
 
-// All returns the logs that are open now.
-func (s *Set) All() iter.Seq[*partition.Log] {
-	return slices.Values(slices.Collect(s.partitions.all()))
-}
-
 // Failed names the partitions that could not be opened or refuse appends, in order.
 func (s *Set) Failed() []string { return s.partitions.failed() }
 
 // CheckSpace returns an error while the disk has less free space than its reserve.
 func (s *Set) CheckSpace() error { return s.space.room(0) }
-
-// Disk returns the space of the disk, in which Free and Total are 0 if they are unknown.
-func (s *Set) Disk() backend.DiskSpace {
-	d := s.space.state()
-	return backend.DiskSpace{Free: d.Free, Total: d.Total, Reserve: d.Reserve}
-}
 
 // CheckSpaceFor returns an error unless the reserve stays free after some bytes are written now, and owed more bytes later.
 func (s *Set) CheckSpaceFor(bytes, owed int64) error { return s.space.roomAfter(bytes, owed) }

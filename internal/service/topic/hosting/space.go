@@ -141,17 +141,6 @@ func (s *space) lookAgain(now time.Time) time.Time {
 	return now.Add(lowLook)
 }
 
-// state is for the metrics.
-func (s *space) state() observe.DiskState {
-	state := observe.DiskState{Reserve: s.reserve}
-	if s.disk != nil {
-		if free, total, err := s.disk.Space(s.dir); err == nil {
-			state.Free, state.Total = free, total
-		}
-	}
-	return state
-}
-
 // warnings is for the readiness.
 func (s *space) warnings() []string {
 	if low := s.low.Load(); low != nil {
@@ -171,22 +160,13 @@ func (s *Set) roomFor(topic string) func(bytes int) error {
 
 // openSpace checks the disk for the first time.
 func (s *Set) openSpace() {
-	c := s.config
-	sp := &space{dir: s.data.Path, reserve: c.DiskReserve, now: s.env.Now, log: s.env.Log, metrics: s.env.Metrics}
+	sp := &space{disk: s.disk, dir: s.dir, reserve: s.reserve, now: s.env.Now, log: s.env.Log, metrics: s.env.Metrics}
 	sp.task = s.maintainer.NewTask(sp.lookAgain)
-	if disk, ok := s.data.FS.(vfs.SpaceReporter); ok && sp.reserve >= 0 {
-		if _, total, err := disk.Space(sp.dir); err == nil {
-			sp.disk = disk
-			if sp.reserve == 0 {
-				sp.reserve = min(defaultReserve, total/reserveShare)
-			}
-		}
-	}
-	if sp.disk == nil {
-		sp.reserve = 0
-	}
 	sp.free.Store(math.MaxInt64) // until the disk has answered
 	s.space = sp
-	observe.Disk(s.env.Reg, sp.state)
+	observe.Disk(s.env.Reg, func() observe.DiskState {
+		d := s.Disk()
+		return observe.DiskState{Free: d.Free, Total: d.Total, Reserve: d.Reserve}
+	})
 	sp.look()
 }

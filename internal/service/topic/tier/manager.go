@@ -47,7 +47,7 @@ type Options struct {
 	// FS holds the logs' files.
 	FS vfs.FS
 	// Logs yields the open disk logs, and Leads reports whether this node leads one.
-	Logs  iter.Seq[*partition.Log]
+	Logs  func() iter.Seq[*partition.Log]
 	Leads func(*partition.Log) bool
 	// Enabled reports whether a topic has remote.storage.enable.
 	Enabled func(*meta.State, *meta.Topic) bool
@@ -207,7 +207,7 @@ func (m *Manager) report(task failing.Task, err error) {
 // tiered returns the replicas that are tiered or are ceasing to be, and forgets those that were closed.
 func (m *Manager) tiered() map[*partition.Log]*replica {
 	open := map[*partition.Log]*replica{}
-	for l := range m.o.Logs {
+	for l := range m.o.Logs() {
 		if l.Config().RemoteStorageEnable || m.hasRemains(l) {
 			open[l] = m.replica(l)
 		}

@@ -3,8 +3,10 @@ package tier
 import (
 	"context"
 	"encoding/hex"
+	"iter"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -111,7 +113,7 @@ func (h *host) start() {
 	h.manager = New(Options{
 		Meta: h.cluster, FS: h.fs, Now: time.Now, CacheBytes: h.cacheBytes,
 		Store:   func(context.Context) (objstore.Store, error) { return h.store, nil },
-		Logs:    func(yield func(*partition.Log) bool) { yield(h.log) },
+		Logs:    func() iter.Seq[*partition.Log] { return slices.Values([]*partition.Log{h.log}) },
 		Leads:   func(*partition.Log) bool { return !h.follows },
 		Enabled: func(*meta.State, *meta.Topic) bool { return h.config().RemoteStorageEnable },
 		Events: Events{Copied: func(int64) {}, Read: func(int64) {}, Deleted: func(int) {},
