@@ -166,12 +166,8 @@ func (s *Nodes) topicLeaders(topic string) ([]int32, error) {
 func (s *Nodes) leader(b protocol.Bucket) (protocol.Node, error) {
 	placed, exists := s.meta.View().Bucket(bucketID(b))
 	id := s.tablets.Leader(placed)
-	if b.Topic != "" {
-		leaders, _ := s.topicLeaders(b.Topic)
-		exists = b.Bucket >= 0 && int(b.Bucket) < len(leaders)
-		if exists {
-			id = leaders[b.Bucket]
-		}
+	if b.Topic != "" && s.topics != nil {
+		id, exists = s.topics.Leader(b.Topic, b.Bucket)
 	}
 	if !exists {
 		return protocol.Node{}, fmt.Errorf("bucket %s %w", b, tablecatalog.ErrNotFound)

@@ -24,6 +24,8 @@ type Topics interface {
 	ID(topic string) string
 	// Leaders returns the leader's node id for each partition, -1 for none, or false if there is no such topic.
 	Leaders(topic string) ([]int32, bool)
+	// Leader is one element of Leaders, or false if there is no such partition. Its cost does not grow with the topic.
+	Leader(topic string, partition int32) (int32, bool)
 	// Open returns a partition that this node leads. It needs no closing.
 	Open(ctx context.Context, topic string, partition int32) (Source, error)
 }

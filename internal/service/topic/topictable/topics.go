@@ -92,6 +92,15 @@ func (s topics) Leaders(name string) ([]int32, bool) {
 	return leaders, true
 }
 
+func (s topics) Leader(name string, index int32) (int32, bool) {
+	topic, _, _ := tableservice.CutView(name)
+	t, ok := s.source.Topics().ByName(topic)
+	if !ok || index < 0 || int(index) >= len(t.Partitions) {
+		return -1, false
+	}
+	return t.Partitions[index].Leader, true
+}
+
 func (s topics) Open(ctx context.Context, name string, index int32) (tableservice.Source, error) {
 	topic, view, typed := tableservice.CutView(name)
 	if view == latestView { // which could change between two lookups of one scan
