@@ -26,7 +26,7 @@ func (l *diskLog) Cleanable(now time.Time) (kafkalog.Cleanable, error) {
 		return kafkalog.Cleanable{}, nil
 	}
 	if err := l.files().RollIfOverdue(now); l.front.unreadable() == nil {
-		l.reportUpkeep("roll for compaction", err) // the sealed segments can be compacted all the same
+		l.reportUpkeep(rolling, err) // the sealed segments can be compacted all the same
 	}
 	l.replica.protectCopies()
 	c, err := l.files().Cleanable(now, l.compactionLimit())

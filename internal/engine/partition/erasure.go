@@ -67,7 +67,7 @@ func (l *diskLog) erase(ctx context.Context) bool {
 	}
 	l.upkeep.erasureFailed.Store(err != nil)
 	if l.front.unreadable() == nil && ctx.Err() == nil {
-		l.reportUpkeep("erase deleted records", err)
+		l.reportUpkeep(erasing, err)
 	}
 	return err == nil && !isStale
 }

@@ -32,7 +32,7 @@ type Events struct {
 	// MaintenanceFailed is called after retention or other maintenance failed; it will be retried.
 	MaintenanceFailed func(MaintenanceFailed)
 
-	// Maintained is called after each success of such work. Its arguments are those of a [MaintenanceFailed].
+	// Maintained is called after each success of such work, and for each kind of it when the log closes. Its arguments are those of a [MaintenanceFailed].
 	Maintained func(topic string, partition int32, doing string)
 }
 

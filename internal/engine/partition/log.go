@@ -328,6 +328,7 @@ func (l *Log) beginShut(reason error) bool {
 		l.disk.syncer.drain()
 		l.disk.replica.abort(reason)
 	}
+	l.endUpkeep()
 	return true
 }
 

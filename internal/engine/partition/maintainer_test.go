@@ -118,6 +118,23 @@ func TestProducersExpireOnlyWhereThereAreSome(t *testing.T) {
 	})
 }
 
+func TestUpkeepNoLongerFailsOnceItsLogIsClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, FlusherOptions{})
+		defer b.close()
+		failing := map[string]bool{}
+		b.events.MaintenanceFailed = func(e MaintenanceFailed) { failing[e.Doing] = true }
+		b.events.Maintained = func(_ string, _ int32, doing string) { delete(failing, doing) }
+		f := newFakeStore()
+		f.delay, f.upkeepErr = 0, errDevice
+		l := b.log(f, nil)
+		synctest.Wait()
+		require.NotEmpty(t, failing)
+		require.NoError(t, l.Close())
+		require.Empty(t, failing)
+	})
+}
+
 func TestUpkeepThatFailsIsTriedAgainAfterAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, FlusherOptions{})

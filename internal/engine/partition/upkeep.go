@@ -151,7 +151,7 @@ func (l *diskLog) maintain(now time.Time) (next time.Time) {
 		}
 	}
 	err := l.maintainFiles(now)
-	l.reportUpkeep("delete old files", err)
+	l.reportUpkeep(deletingFiles, err)
 	if err != nil {
 		l.pauseUpkeep(at)
 	}
@@ -189,7 +189,7 @@ func (l *Log) Hold() kafkalog.Hold {
 // retain deletes old segments.
 func (l *diskLog) retain(now time.Time) {
 	before := l.store.LogStart()
-	l.reportUpkeep("retention", l.store.TickHolding(now, l.hw.Load(), l.front.Hold()))
+	l.reportUpkeep(Retaining, l.store.TickHolding(now, l.hw.Load(), l.front.Hold()))
 	if l.store.LogStart() != before {
 		l.front.moved()
 	}
@@ -199,6 +199,21 @@ func (l *diskLog) pauseUpkeep(now time.Time) {
 	l.upkeep.mu.Lock()
 	defer l.upkeep.mu.Unlock()
 	l.upkeep.retry = now.Add(retryDelay)
+}
+
+// The kinds of maintenance, as [MaintenanceFailed].Doing names them.
+const (
+	Retaining     = "retention"
+	deletingFiles = "delete old files"
+	rolling       = "roll for compaction"
+	erasing       = "erase deleted records"
+)
+
+// endUpkeep reports that nothing fails any more, since a closed log will have no next attempt.
+func (l *Log) endUpkeep() {
+	for _, doing := range [...]string{Retaining, deletingFiles, rolling, erasing} {
+		l.events.Maintained(l.topic, l.index, doing)
+	}
 }
 
 // reportUpkeep takes nil for a success.

@@ -85,12 +85,14 @@ func (sw *sweeper) followTables(ctx context.Context) {
 			sw.timers.Stop(&old.timer)
 			delete(sw.tables, id)
 		}
+		task := failing.Task{Kind: failing.Retention, Table: uint64(id), Part: "idle buckets"}
 		if t == nil {
+			sw.o.Failures.Report(task, 0, nil)
 			continue
 		}
 		t.timer.Fire = func(int64) {
 			err := sw.sweepTable(ctx, id, t)
-			sw.o.Failures.Report(failing.Task{Kind: failing.Retention, Table: uint64(id), Part: "idle buckets"}, t.retention.Interval(), err)
+			sw.o.Failures.Report(task, t.retention.Interval(), err)
 			if err != nil && ctx.Err() == nil {
 				sw.o.Log.Warn("retention of idle buckets failed; retrying", "table", id, "error", err)
 			}

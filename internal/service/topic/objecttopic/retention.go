@@ -59,10 +59,10 @@ func (h *Host) retainAll(ctx context.Context) {
 			err = l.retainFrom(ctx, starts[i])
 		}
 		if err == nil && h.o.Events.Maintained != nil {
-			h.o.Events.Maintained(l.log.Topic(), l.log.Index(), "retention")
+			h.o.Events.Maintained(l.log.Topic(), l.log.Index(), partition.Retaining)
 		}
 		if err != nil && ctx.Err() == nil && l.tablet.Err() == nil && !errors.Is(err, logtablet.ErrOffsetOutOfRange) { // or a trim overtook it
-			h.o.Events.MaintenanceFailed(partition.MaintenanceFailed{Topic: l.log.Topic(), Partition: l.log.Index(), Doing: "retention", Err: err})
+			h.o.Events.MaintenanceFailed(partition.MaintenanceFailed{Topic: l.log.Topic(), Partition: l.log.Index(), Doing: partition.Retaining, Err: err})
 		}
 	})
 }

@@ -56,10 +56,10 @@ func (p *pass) survey() error {
 	}
 	last := span{1, active.Size, localTimestamp(active.MaxTimestamp, active.LastModified, p.nowMs)}
 	if p.policy.local.exceeded([]span{last}, active.Size, p.nowMs, kafkalog.Hold{}) > 0 {
-		if _, err := p.files.Roll(); err != nil { // on a full disk, deleting older segments still helps
-			p.replica.manager.report(failing.OfPartition(failing.Retention, p.replica.log.String()), err)
-		}
+		_, err = p.files.Roll()
 	}
+	// A failure does not end the pass: on a full disk, deleting older segments still helps.
+	p.replica.manager.report(failing.OfPartition(failing.Retention, p.replica.log.String()), err)
 	visible, err := p.replica.log.ListOffset(context.Background(), partition.Latest, partition.ReadCommitted)
 	if err != nil {
 		return err
