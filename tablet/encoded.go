@@ -135,11 +135,11 @@ func (t *Tablet) checkEncoded(b arrowbatch.Batch) error {
 	if err != nil {
 		return err
 	}
-	converter, err := arrowcast.ByName(schema, schema)
+	converter, err := arrowcast.Exact(schema, schema)
 	if err != nil {
 		return err
 	}
-	_, err = converter.Convert(rows) // which finds nulls where the schema allows none
+	_, err = converter.Convert(rows) // which finds nulls and texts that the schema does not allow
 	return err
 }
 

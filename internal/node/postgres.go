@@ -43,7 +43,7 @@ func (n *listenerStage) openPostgres(ctx context.Context) error {
 	server := pgserver.New(pgserver.Options{
 		SQL: n.sql, Tables: n.tableService, Gate: n.gate(security.Postgres, address, l.Addr()), Quotas: n.security.Quotas(),
 		MaxPendingConnections: c.MaxPendingConnections, WriteTimeout: c.SQL.Timeout, Version: c.Version, Log: n.log,
-		PostgresSemantics: c.Tables.PostgresSemantics,
+		PostgresSemantics: !c.Tables.DisablePostgresSemantics,
 		Memory: pgserver.Memory{
 			Connections: n.memory.Counted(memplan.PostgresConnections), Statements: n.memory.Counted(memplan.PostgresStatements),
 			Messages: n.memory.Bound(memplan.PostgresMessages), Results: n.memory.Bound(memplan.PostgresResults),

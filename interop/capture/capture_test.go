@@ -79,12 +79,25 @@ func TestUpdateDeleteAndMergeChangeWhatARealPostgreSQLChanges(t *testing.T) {
 	}
 }
 
+func TestDeclaredTypesAndRulesHoldAsInARealPostgreSQLOrAreRefused(t *testing.T) {
+	t.Parallel()
+	older := python("", "postgres_declared.py")
+	newer := install.Python("postgres_declared.py")
+	newer.Env = older.Env
+	for name, c := range map[string]*exec.Cmd{"DuckDB 1": older, "DuckDB 2": newer} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			run(t, c)
+		})
+	}
+}
+
 func TestSQLOfPostgreSQLsClientsMeansWhatItDoesInARealPostgreSQL(t *testing.T) {
 	t.Parallel()
 	run(t, python("", "postgres_dialect.py"))
 }
 
-func TestEachFunctionOfARealPostgreSQLHasItsValueOrWarns(t *testing.T) {
+func TestEachFunctionOfARealPostgreSQLHasItsValueOrIsRefused(t *testing.T) {
 	t.Parallel()
 	older := python("", "postgres_functions.py")
 	newer := install.Python("postgres_functions.py")
@@ -97,7 +110,7 @@ func TestEachFunctionOfARealPostgreSQLHasItsValueOrWarns(t *testing.T) {
 	}
 }
 
-func TestGeneratedQueriesAnswerAsARealPostgreSQLDoesOrWarn(t *testing.T) {
+func TestGeneratedQueriesAnswerAsARealPostgreSQLDoesOrAreRefused(t *testing.T) {
 	t.Parallel()
 	run(t, python("", "postgres_generated.py"))
 }

@@ -95,7 +95,7 @@ class Changes(Scene):
         super().setUp()
         port = hold_port(self.stack)
         self.use_own_tidemark("--postgres-listen", f"127.0.0.1:{port}", "--sql-python", sys.executable)
-        self.url = f"postgres://ana@127.0.0.1:{port}/tidemark?options=-cpostgres_semantics%3Don"
+        self.url = f"postgres://ana@127.0.0.1:{port}/tidemark"
         self.theirs = self.stack.enter_context(psycopg.connect(self.pg.url(self.name), autocommit=True))
         self.ours = self.connect()
 

@@ -153,6 +153,8 @@ CORRECTED = [
     "select concat(n > 0, ended - began, ratio * 1e15), array_length(string_to_array(left(name, 0), ','), 1) from t order by id",
     "select string_agg(distinct name || ratio::text, ',' order by name || ratio::text) from t",
     "select regexp_split_to_table(lower(name), '') from t where id = 1",
+    "select total / 3 * 3 = total, (total + 0.51) / 3 = 0.67, total / id between 1.25 and 1.5, total / 3 > (select avg(total) from t) from t order by id",
+    "select id from t where name <> '1-2-3' and name not like '01/02/03' and '1-2-3'::text <> '' order by id",
     "select x::text from (values (9), (10)) t(x) order by x",
     "select at, max(at) over (order by at) from (select t_us as at from t) u where at > '2026-01-01' order by at",
 ]
@@ -169,6 +171,38 @@ REFUSED = [
     "select (1e-20::float8 / 3)::numeric",
     "select (id, n) > any (select 1, n from t) from t",
 ]
+# These would have another value, so the setting refuses them.
+DIFFERENT = r"""
+substr('abcdef', -2)
+substring('abc' from '2')
+overlay('abc' placing 'x' from 2 for -1)
+'a'::char(3) = 'a '
+format('{}', 1)
+decode('61', 'hex')
+e'\u00e9'
+regexp_matches('abc', 'b')
+'a b' ~ 'a\b'
+'a b' ~ p from (values ('a\b')) t(p)
+regexp_replace('abc', 'a|ab', '')
+regexp_replace('ab', 'a*', '-', 'g')
+regexp_replace(e'a\nb', '^b', '', 'n') like '%b'
+concat_ws('', x) from (values (array[1, 2])) t(x)
+null || x from (values (array[1])) t(x)
+array[x] from (values (null::int[])) t(x)
+'{"a": 1}'::jsonb ->> '$.a'
+'[1, 2]'::jsonb = '[1,2]'
+to_json(row(1))
+date_trunc('century', timestamp '2026-01-01')
+date_part(u, time '10:00:01.5') from (values ('second')) t(u)
+'2026-01-01 10:00:00.126'::timestamp(2)
+'01/02/03'::date
+greatest(x, '1 day', '1 hour') from (values (interval '100 hours')) t(x)
+to_char(1234567::real, '9999999.9')
+max(n) from (select ntile(x) over (order by x desc) as n from (values (2), (1)) t(x)) u
+"A" from (select 1 as a, 2 as "A") t
+pg_typeof(sum(1))
+1 from t where total / 3 / 7 = 1
+""".strip().splitlines()
 REFUSED_BY_DUCKDB_1 = [
     "select id from t where (id, n) not in (select 9, null::int)",
     "select count(*)::numeric from (select 1 as id) a natural left join ((select 2 as id) b join (select 3 as x) c on true)",
@@ -209,7 +243,7 @@ def fill(db: psycopg.Connection[Any]) -> None:
 
 
 class Dialect(unittest.TestCase):
-    """The server of DuckDB 1 begins its sessions with postgres_semantics on."""
+    """The server of DuckDB 1 begins its sessions with postgres_semantics off."""
 
     theirs: ClassVar[psycopg.Connection[Any]]
     servers: ClassVar[dict[str, tuple[Tidemark, int]]]
@@ -220,7 +254,7 @@ class Dialect(unittest.TestCase):
         fill(cls.theirs)
         cls.servers = {}
         newer = os.path.join(os.environ["INTEROP_CACHE"], "venv", "bin", "python")
-        for version, flags in {"1": [sys.executable, "--postgres-semantics=true"], "2": [newer]}.items():
+        for version, flags in {"1": [sys.executable, "--postgres-semantics=false"], "2": [newer]}.items():
             port = hold_port(shared)
             server = Tidemark(shared, "--postgres-listen", f"127.0.0.1:{port}", "--sql-python", *flags)
             server.db.write("t", ROWS, primary_key="id", buckets=1)
@@ -270,7 +304,7 @@ class Dialect(unittest.TestCase):
             self.assertIn("PIVOT without IN", self.notices[-1])
 
     def test_a_session_overrides_the_servers_setting(self) -> None:
-        for version, initial, other, quotients in ("1", "on", "off", (3, 3.5)), ("2", "off", "on", (3.5, 3)):
+        for version, initial, other, quotients in ("2", "on", "off", (3, 3.5)), ("1", "off", "on", (3.5, 3)):
             ours = connect(self.servers[version][1])
             self.assertEqual(rows(ours, "show postgres_semantics"), [(initial,)])
             before = rows(ours, "select 7 / 2")
@@ -486,6 +520,13 @@ class Dialect(unittest.TestCase):
 
         self.assertEqual(copied(self.sessions("off")["2"]), copied(self.theirs))
 
+    def test_what_would_differ_is_refused_with_another_spelling(self) -> None:
+        ours = self.sessions("on")["2"]
+        for expression in DIFFERENT:
+            with self.subTest(expression):
+                rows(self.theirs, f"select {expression}")
+                self.assertRaisesRegex(errors.FeatureNotSupported, "[;,] .*SET postgres_semantics = off", rows, ours, f"select {expression}")
+
     def test_the_manual_lists_the_other_differences(self) -> None:
         sessions = self.sessions("on")
 
@@ -495,7 +536,7 @@ class Dialect(unittest.TestCase):
             theirs, older, newer = (printed(db, expression) for db in (self.theirs, sessions["1"], sessions["2"]))
             with self.subTest(expression):
                 self.assertTrue({older, newer} - {theirs, "error"}, "it does not differ")
-                self.assertEqual(bool(self.notices), match.start() < match.string.index("### Without a warning"), self.notices)
+                self.assertEqual(self.notices, [])
             ours = newer if older == newer else f"{newer}; with DuckDB 1.5, {older}"
             return f"| `{match[1]}` | {theirs} | {ours} |"
 

@@ -104,7 +104,7 @@ class Dumps(Scene):
     def start(self, *flags: str) -> None:
         port = hold_port(self.stack)
         self.use_own_tidemark("--postgres-listen", f"127.0.0.1:{port}", "--sql-python", os.environ["WORKER_PYTHON"], *flags)
-        self.url = f"postgres://ana@127.0.0.1:{port}/tidemark"
+        self.url = f"postgres://ana@127.0.0.1:{port}/tidemark?options=-c%20skip_constraints%3Don"
         self.theirs = self.stack.enter_context(self.pg.connect(self.name))
         self.ours = self.stack.enter_context(psycopg.connect(self.url, autocommit=True, options="-c search_path=public"))
 
@@ -131,7 +131,7 @@ class Dumps(Scene):
         ]:
             with self.subTest(clients=clients, options=options):
                 warnings = self.load(*options, clients=clients)
-                for lost in "length", "FOREIGN KEY", "CHECK", "UNIQUE", "COLLATE", "owners", "comments", "GRANT", "defaults", "as text":
+                for lost in "triggers", "FOREIGN KEY", "CHECK", "UNIQUE", "owners", "comments", "GRANT", "defaults", "as text":
                     self.assertIn(lost, warnings)
                 self.assert_same_rows()
                 self.assertEqual(*(db.execute(PRIMARY_KEYS).fetchall() for db in (self.ours, self.theirs)))
@@ -139,7 +139,7 @@ class Dumps(Scene):
     def test_a_dump_in_one_transaction_loads_without_a_worker(self) -> None:
         self.start("--sql=false")
         self.theirs.execute(PRELUDE)
-        self.url += "?options=-c%20autocommit_writes%3Don"
+        self.url += "%20-c%20autocommit_writes%3Don"
         self.load("--inserts", psql=("-v", "ON_ERROR_STOP=1", "--single-transaction"))
         self.assert_same_rows()
 
@@ -152,7 +152,6 @@ class Dumps(Scene):
             create materialized view totals as select city, sum(total) as total from sale group by city;
             create index on totals (city);
             create view halves as select id / 2 as half from sale""")
-        self.url += "?options=-c%20postgres_semantics%3Don"
         for options in [], ["--clean"]:
             self.load(*options)
             self.assert_same_rows("sale", "northern", "totals", "halves")

@@ -1,6 +1,6 @@
 """Walks the functions, aggregates, operators and casts of a real PostgreSQL, and computes each one there and with postgres_semantics.
 
-Wherever PostgreSQL has a value, ours must be equal, be an error, or have a warning. The statements are translated and run in this
+Wherever PostgreSQL has a value, ours must be equal or an error. A notice of the translation is one. The statements are translated and run in this
 process, with its version of DuckDB. Arguments select some functions by name. $TEST_SEED chooses the samples of arguments.
 """
 
@@ -51,7 +51,7 @@ SEED = os.environ.get("TEST_SEED") or "1"
 CONSTANTS = int(os.environ.get("SQL_COUNT") or "2")  # how many rows of a form are also written as constants
 ZONE = "Europe/Berlin"
 MAX_ROWS = 300
-EQUAL, REFUSED, WARNED, DIFFERENT = "equal", "refused", "warned", "different"
+EQUAL, REFUSED, WARNED, DIFFERENT = "equal", "refused", "refused by a rule", "different"
 
 ELEMENTS = ["integer", "text"]
 STORED_AS = {"numeric": "DECIMAL(12, 2)", "jsonb": "JSON", "json": "JSON", "bytea": "BLOB", "integer[]": "INTEGER[]", "text[]": "VARCHAR[]"}
@@ -376,7 +376,7 @@ def _same_length(given: str, theirs: list[Any], ours: list[Any]) -> bool:
     return len(lengths) == 2 and abs(lengths[0] - lengths[1]) < 10**6
 
 
-# The differences without a warning, by their example in the manual: which forms have them, and for which arguments and results.
+# The differences that remain, by their example in the manual: which forms have them, and for which arguments and results.
 KNOWN: dict[str, tuple[str, Callable[[str, list[Any], list[Any]], bool]]] = {
     "10 / 3.0": (r"^(pow|to_char|regr_|covar_|corr)| \^ ", _loses_digits),
     "var_pop(x) from (values ('NaN'::float8)) t(x)": ("^(regr_|covar_|corr|var|stddev|percentile_cont|mode)", _has("NaN|Infinity")),
@@ -391,7 +391,6 @@ KNOWN: dict[str, tuple[str, Callable[[str, list[Any], list[Any]], bool]]] = {
 @dataclass
 class Outcome:
     verdict: str
-    notices: set[str]
     examples: list[str]
 
 
@@ -417,7 +416,7 @@ def compare(systems: Systems, form: Form, constants: dict[int, str | None]) -> O
         systems.ours.sql(translated.replace("'@where'", "true"))
     except (Error, duckdb.Error):
         if translated == quoted:
-            return Outcome(REFUSED, set(), [])
+            return Outcome(REFUSED, [])
     theirs = systems.their_results(query, parts)
     if not theirs:
         return None
@@ -431,7 +430,7 @@ def compare(systems: Systems, form: Form, constants: dict[int, str | None]) -> O
         given = [tuple(constants.get(at, text) for at, text in enumerate(row)) for number, row in enumerate(rows) if _part(number, form) == part]
         if not any(re.search(forms, str(form)) and holds(repr(given), theirs[part], ours[part]) for forms, holds in KNOWN.values()):
             examples.append(f"{given}: {theirs[part]!r:.150} in PostgreSQL, {ours[part]!r:.150} here")
-    return Outcome(WARNED if notices else DIFFERENT if examples else EQUAL if ours else REFUSED, notices, examples)
+    return Outcome(WARNED if notices else DIFFERENT if examples else EQUAL if ours else REFUSED, examples)
 
 
 def outcomes(systems: Systems, form: Form) -> Iterator[Outcome]:
@@ -465,8 +464,8 @@ def connect(port: int) -> Systems:
     return Systems(shared.enter_context(psycopg.connect(url + database, autocommit=True, prepare_threshold=None)))
 
 
-def walk(systems: Systems, names: Sequence[str], notices: set[str]) -> Iterator[str]:
-    """Yields the differences without a warning, and adds the warnings to notices."""
+def walk(systems: Systems, names: Sequence[str]) -> Iterator[str]:
+    """Yields the differences that are not refused."""
     counts: Counter[str] = Counter()
     for each in Forms(systems.theirs):
         if names and each.name not in names:
@@ -481,29 +480,21 @@ def walk(systems: Systems, names: Sequence[str], notices: set[str]) -> Iterator[
             continue
         verdicts = {outcome.verdict for outcome in found}
         counts[next((verdict for verdict in (DIFFERENT, WARNED, EQUAL, REFUSED) if verdict in verdicts), "without a value in PostgreSQL")] += 1
-        notices.update(*(outcome.notices for outcome in found))
         if examples := [example for outcome in found if outcome.verdict == DIFFERENT for example in outcome.examples]:
             yield f"{each} differs {len(examples)} times" + "".join(f"\n    {example}" for example in examples[:: len(examples) // 3 + 1])
     print(f"DuckDB {duckdb.__version__}, forms: {dict(counts)}")
 
 
-def check_manual(systems: Systems, notices: set[str]) -> Iterator[str]:
+def check_manual() -> Iterator[str]:
     """Yields what the manual lacks. postgres_dialect.py checks the results of its examples."""
-    _, warned, silent = re.split(r"(?m)^### With(?:out)? a warning$", MANUAL.read_text())
-
-    def examples(section: str) -> list[str]:
-        return [each.replace(r"\|", "|") for each in re.findall(r"(?m)^\| `(.*?)` \|", section)]
-
-    shown = {notice for each in examples(warned) for notice in systems.translate(f"select {each}")[1]}
-    # The warning about a column of JSON has its name, and needs a table.
-    yield from (f"the manual has no example of: {each}" for each in sorted(notices - shown) if "has the type jsonb" not in each)
-    yield from (f"the manual lacks the difference: {each}" for each in KNOWN if each not in examples(silent))
+    listed = MANUAL.read_text().partition("## What still differs")[2]
+    examples = [each.replace(r"\|", "|") for each in re.findall(r"(?m)^\| `(.*?)` \|", listed)]
+    yield from (f"the manual lacks the difference: {each}" for each in KNOWN if each not in examples)
 
 
 def main() -> int:
     systems = connect(Postgres(shared).port)
-    notices: set[str] = set()
-    faults = [*walk(systems, sys.argv[1:], notices), *check_manual(systems, notices)]
+    faults = [*walk(systems, sys.argv[1:]), *check_manual()]
     print("\n".join(faults))
     return 1 if faults else 0
 

@@ -18,6 +18,7 @@ from postgres_dialect import connect, rows
 SEED = int(os.environ.get("TEST_SEED") or "1")
 COUNT = int(os.environ.get("SQL_COUNT") or "60")
 EQUAL, NEEDLESS, WARNED, ERROR = "equal", "equal with a warning", "different with a warning", "error"
+REFUSED = "refused by the setting"
 
 UUID = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a1"
 # Where a type allows it, its values sort otherwise as text, and two are equal in different spellings.
@@ -196,7 +197,7 @@ class Generated(unittest.TestCase):
 
     def outcomes(self, name: str, semantics: str, queries: list[str]) -> dict[str, list[str]]:
         """Fails for an answer that differs in silence. Returns the queries by their outcome, once for each version of DuckDB."""
-        found: dict[str, list[str]] = {EQUAL: [], NEEDLESS: [], WARNED: [], ERROR: []}
+        found: dict[str, list[str]] = {EQUAL: [], NEEDLESS: [], WARNED: [], REFUSED: [], ERROR: []}
         notices: list[Any] = []
         for version, (_, port) in self.servers.items():
             ours = connect(port, f"-c postgres_semantics={semantics} -c search_path=shop{version}")
@@ -207,9 +208,10 @@ class Generated(unittest.TestCase):
                 try:
                     got = rows(ours, query)
                 except psycopg.DatabaseError as error:
-                    found[ERROR].append(f"{query}: {error}")
+                    is_refused = str(error).endswith("SET postgres_semantics = off")
+                    found[REFUSED if is_refused else ERROR].append(query if is_refused else f"{query}: {error}")
                     continue
-                if notices:
+                if notices and semantics == "off":
                     found[NEEDLESS if got == wanted else WARNED].append(query)
                     continue
                 with self.subTest(query, duckdb=version, seed=SEED):
@@ -220,10 +222,10 @@ class Generated(unittest.TestCase):
 
     def test_with_the_setting_rounded_money_is_postgresqls_or_an_error(self) -> None:
         found = self.outcomes("everyday money", "on", EVERYDAY_MONEY)
-        self.assertEqual(found[ERROR] + found[WARNED] + found[NEEDLESS], [])
+        self.assertEqual(found[ERROR] + found[REFUSED], [])
         r = random.Random(SEED)
         found = self.outcomes("money", "on", [money_query(r) for _ in range(COUNT)])
-        self.assertEqual(found[WARNED] + found[NEEDLESS], [])
+        self.assertEqual(found[REFUSED], [])
         self.assertGreater(len(found[EQUAL]), len(found[ERROR]), found[ERROR])
 
     def test_without_the_setting_rounded_money_is_postgresqls_or_has_a_warning(self) -> None:
@@ -231,7 +233,7 @@ class Generated(unittest.TestCase):
         found = self.outcomes("money", "off", [money_query(r) for _ in range(COUNT)] + EVERYDAY_MONEY)
         self.assertEqual(found[ERROR], [])
 
-    def test_every_captured_type_compares_as_in_its_source_or_has_a_warning(self) -> None:
+    def test_every_captured_type_compares_as_in_its_source_or_is_refused(self) -> None:
         r = random.Random(SEED)
         queries = []
         for at, values in enumerate(TYPES.values()):
@@ -243,7 +245,7 @@ class Generated(unittest.TestCase):
             uses = ["@::text = 'NO'", "lower(@) = 'no'", "@ like 'a%'", "@ ~ '^a'", "length(@) = 2", "rtrim(@) = 'NO'"]
             queries += ["select count(*) from kinds where " + use.replace("@", f"c{list(TYPES).index(kind)}") for use in uses]
         found = self.outcomes("types", "on", list(filter(self.is_valid, queries)))
-        self.assertGreater(len(found[WARNED]), len(found[ERROR]), found[ERROR])
+        self.assertGreater(len(found[REFUSED]), len(found[ERROR]), found[ERROR])
 
     def test_the_text_of_an_array_is_postgresqls_or_has_a_warning(self) -> None:
         uses = ["select @::text from kinds order by id", "select count(*) from staged where format('%s', @) like '{%'"]
@@ -251,7 +253,7 @@ class Generated(unittest.TestCase):
         self.assertCountEqual(self.outcomes("arrays", "off", queries)[WARNED], 2 * queries)
         of_booleans = [use.replace("@", f"c{list(TYPES).index('bool[]')}") for use in uses]
         found = self.outcomes("arrays", "on", queries)
-        self.assertCountEqual(found[WARNED] + found[NEEDLESS] + found[ERROR], 2 * of_booleans)
+        self.assertCountEqual(found[REFUSED] + found[ERROR], 2 * of_booleans)
 
     def test_a_scalar_is_its_own_first_element_in_jsonb_and_not_in_json(self) -> None:
         uses = ["@ ->> 0", "@ -> -1", "@ ->> 1", "@ -> 'a' ->> 0", "@ -> 0 -> 0 ->> 0", "@ ->> (id % 3)", "@::jsonb ->> 0", "@::json ->> 0"]
@@ -260,29 +262,33 @@ class Generated(unittest.TestCase):
         found = self.outcomes("scalars", "off", queries)
         self.assertEqual(found[WARNED] + found[NEEDLESS] + found[ERROR], [])
 
-    def test_a_part_of_jsonb_has_a_warning_unless_it_is_read_as_text(self) -> None:
+    def test_a_part_of_jsonb_is_refused_unless_it_is_read_as_text(self) -> None:
         different = ["@ -> 'a' > '9'", "@ #> '{a}' > '9'", """@::jsonb = '{"a":10}'::jsonb""", "right((@ || '[1]'::jsonb)::text, 3) = '[1]'"]
         same = ["@ ->> 'a' = '10'", """@ -> 1 = '"b"' """, "@ -> 'a' is null", "@ ? 'a'", """@ @> '{"a": 9}'""", "jsonb_typeof(@ -> 'a') = 'number'"]
         column = f"c{list(TYPES).index('jsonb')}"
-        for uses, outcome in (different, WARNED), (same, EQUAL):
+        for uses, outcome in (different, REFUSED), (same, EQUAL):
             queries = [f"select id from kinds where {use.replace('@', column, 1)} order by id" for use in uses]
             found = self.outcomes("parts of jsonb", "on", queries)
             self.assertEqual(found[outcome], 2 * queries, found)
 
-    def test_rounding_a_quotient_that_a_view_stores_has_a_warning(self) -> None:
+    def test_rounding_a_quotient_that_a_view_stores_is_refused_or_has_a_warning(self) -> None:
         rounding = [f"select round(half, 2) from {view} order by id" for view in ("shares", "share_totals")]
         others = ["select floor(inexact), id::bigint from shares order by id", "select count(*) from shares where half > 1"]
-        for semantics in "on", "off":
+        for semantics, outcome in ("on", REFUSED), ("off", WARNED):
             found = self.outcomes("stored quotients", semantics, rounding + others)
-            self.assertEqual((found[WARNED], found[EQUAL]), (2 * rounding, 2 * others))
+            self.assertEqual((found[outcome], found[EQUAL]), (2 * rounding, 2 * others))
 
-    def test_comparing_a_quotient_of_decimals_has_a_warning(self) -> None:
+    def test_comparing_a_quotient_of_decimals_is_exact_or_has_a_warning(self) -> None:
         count = "select count(*) from payments where "
         different = [count + each for each in ("amount / 3 = 0.67", "0.67 <= amount / 3", "amount / 3 in (0.67, 1)")]
         same = [count + each for each in ("amount::float8 / 3 = 0.67", "amount = 3 * 0.67", "amount >= (select avg(amount) from payments where amount < 3)")]
-        for semantics, exact in ("on", [count + "round(amount / 3, 2) = 0.67"]), ("off", []):
-            found = self.outcomes("compared quotients", semantics, different + same + exact)
-            self.assertEqual((found[WARNED], found[EQUAL]), (2 * different, 2 * (same + exact)))
+        found = self.outcomes("compared quotients", "off", different + same)
+        self.assertEqual((found[WARNED], found[EQUAL]), (2 * different, 2 * same))
+        r = random.Random(SEED)
+        exact = [*different, *same, count + "round(amount / 3, 2) = 0.67", "select count(*) from orders where amount / n * n = amount"]
+        self.assertEqual(self.outcomes("compared quotients", "on", exact)[EQUAL], 2 * exact)
+        generated = [f"select count(*) from orders where {arithmetic(r, 2)} {r.choice('<=>')} {arithmetic(r, 1)}" for _ in range(COUNT // 2)]
+        self.assertNotEqual(self.outcomes("generated comparisons", "on", generated)[EQUAL], [])
 
     def test_the_star_of_a_table_without_a_key_has_only_its_sources_columns(self) -> None:
         queries = [f"select {star} from {table} order by 1" for table in ("payments", "paid", "paid_once") for star in ("*", "distinct *")]
@@ -305,8 +311,11 @@ class Generated(unittest.TestCase):
         same = ['select word from words order by word collate "C"', "select max(name), min(upper(name)) from customers"]
         same += ["select count(distinct word) from words", """select count(*) from words where word > 'a' collate "C" """]
         different = ["select word from words order by 1", "select id from words order by initcap(word), id", "select count(*) from customers where name > 'Z'"]
-        found = self.outcomes("collations", "on", same + different)
+        found = self.outcomes("collations", "off", same + different)
         self.assertEqual((found[EQUAL], found[WARNED]), (2 * same, 2 * different))
+        different += ["select min(word), max(word) from words", "select word as w from words union select name from customers order by w desc"]
+        different += ["select count(*) from words where word between 'a' and 'B'", "select rank() over (order by upper(word)) from words order by id"]
+        self.assertEqual(self.outcomes("collations", "on", same + different)[EQUAL], 2 * (same + different))
 
     def is_valid(self, query: str) -> bool:
         """PostgreSQL lacks some operators for json, and for a domain of an enum."""
@@ -321,6 +330,8 @@ class Generated(unittest.TestCase):
         found = self.outcomes("ordinary", "off", [ordinary_query(r) for _ in range(COUNT)])
         self.assertEqual(found[ERROR] + found[WARNED], [])
         self.assertLess(len(found[NEEDLESS]), 0.02 * len(found[EQUAL]), found[NEEDLESS])
+        found = self.outcomes("ordinary", "on", [ordinary_query(r) for _ in range(COUNT)])
+        self.assertEqual(found[ERROR] + found[REFUSED], [])
 
     def test_python_filters_and_new_views_warn_of_a_captured_type_too(self) -> None:
         server = self.servers["1"][0]

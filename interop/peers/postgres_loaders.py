@@ -19,7 +19,7 @@ from adbc_driver_postgresql import dbapi as adbc
 from capture_rig import Scene, hold_port, scratch
 
 os.environ |= {"RUNTIME__DLTHUB_TELEMETRY": "false", "SLING_DISABLE_TELEMETRY": "true"}
-OPTION = "options=-c%20autocommit_writes%3Don"
+OPTION = "options=-c%20autocommit_writes%3Don%20-c%20skip_constraints%3Don"
 NOON = dt.datetime(2026, 1, 2, 12, 0, 0, 5, tzinfo=dt.UTC)
 
 

@@ -184,6 +184,7 @@ class CacheTest(Case):
             self.session.execute(f"set timezone = '{zone}'".encode())
             self.assert_cached(f"select hour(seen) from {self.name}", hour)
         query = f"select n / 2 from {self.name}"
+        self.session.execute("set postgres_semantics = off")
         self.assert_cached(query, 1.5)
         self.assertIn("postgres_semantics", str(self.notices))
         self.session.execute(f"set postgres_semantics = on; set search_path = {self.name}db, public".encode())

@@ -1,10 +1,12 @@
 package pgserver
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"regexp"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -12,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 )
 
 // sqlError is an error with its SQLSTATE.
@@ -76,10 +79,14 @@ var codesOfDuckDB = [][3]string{
 	{"Conversion Error", "", "22P02"},
 	{"Out of Range Error", "", "22003"},
 	{"Invalid Input Error", "by zero", "22012"},
+	{"Invalid Input Error", "is too long for", "22001"},
 	{"Invalid Input Error", "", "22023"},
 	{"Not implemented Error", "", "0A000"},
 	{"Permission Error", "", "42501"},
 }
+
+// largeInteger matches DuckDB's error for digits in quotes that overflow their type.
+var largeInteger = regexp.MustCompile(`convert string '\s*[+-]?\d+\s*' to U?INT`)
 
 func toSQLError(err error) *sqlError {
 	if e, ok := errors.AsType[*sqlError](err); ok {
@@ -92,13 +99,16 @@ func toSQLError(err error) *sqlError {
 		return &sqlError{code: "28000", message: err.Error()}
 	}
 	kind := tableservice.KindOf(err)
-	e := &sqlError{code: codesOfKinds[kind], message: tableservice.Message(err)}
+	e := &sqlError{code: cmp.Or(sqlrows.SQLState(err), codesOfKinds[kind]), message: tableservice.Message(err)}
 	firstLine, _, _ := strings.Cut(e.message, "\n")
 	for _, row := range codesOfDuckDB {
 		if kind == tableservice.Invalid && strings.HasPrefix(firstLine, row[0]) && strings.Contains(firstLine, row[1]) {
 			e.code = row[2]
 			break
 		}
+	}
+	if e.code == "22P02" && largeInteger.MatchString(firstLine) {
+		e.code = "22003"
 	}
 	return e
 }

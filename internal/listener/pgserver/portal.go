@@ -235,8 +235,11 @@ func (c *session) sendRows(r *rows, limit int64, formats []pgtypes.Format, write
 	step := func() error {
 		for sent < limit {
 			batch, from, to, err := r.take(limit - sent)
-			if err != nil || batch == nil {
+			if err != nil {
 				return err
+			}
+			if batch == nil {
+				break
 			}
 			sent += int64(to - from)
 			if write == nil {
@@ -247,7 +250,7 @@ func (c *session) sendRows(r *rows, limit int64, formats []pgtypes.Format, write
 			}
 		}
 		r.readAhead()
-		return nil
+		return c.checkReads(r.call.ctx)
 	}
 	if r.call.ctx.Err() != nil && r.err != nil {
 		return 0, r.err

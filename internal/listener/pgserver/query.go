@@ -47,6 +47,7 @@ func (c *session) answer(r *rows, st *statement, values []pgtypes.Value) error {
 	} else if q != nil {
 		return c.cancelOthers(r, q, st, values)
 	}
+	c.noteReads(r.call.ctx, st.tokens)
 	if isAnswered, err := c.startSelection(r, st, values); isAnswered || err != nil {
 		return err
 	}

@@ -108,11 +108,8 @@ func (c *session) startSelection(r *rows, st *statement, values []pgtypes.Value)
 	if s == nil {
 		return false, err
 	}
-	if !s.IsLookup() && c.settings.values[postgresSemantics] == "on" && s.MayDifferInPostgres() {
-		return false, nil
-	}
 	row := s.row(values)
-	if row == nil {
+	if row == nil || (c.settings.values[postgresSemantics] == "on" && s.MayDifferInPostgres(row)) {
 		return false, nil
 	}
 	if c.settings.values["whole_transactions"] != "on" {

@@ -62,7 +62,7 @@ var knownSettings = map[string]setting{
 	"bytea_output":                        {initial: "hex", accepted: oneOf("hex")},
 	"client_min_messages":                 {initial: "notice", accepted: oneOf("debug[1-5]?|log|info|notice|warning|error")},
 	"cut_nanoseconds":                     {initial: "off", accepted: boolean},
-	"default_transaction_isolation":       {initial: readCommitted, accepted: levels},
+	defaultIsolation:                      {initial: readCommitted, accepted: levels},
 	"extra_float_digits":                  {initial: "1", accepted: oneOf("[123]")},
 	"idle_in_transaction_session_timeout": {initial: "0", accepted: oneOf("0")},
 	"jit":                                 {initial: "off", accepted: oneOf("off|false|no|0")},
@@ -73,8 +73,9 @@ var knownSettings = map[string]setting{
 	"search_path":                         {initial: `"default"`, accepted: anything},
 	"server_version_num":                  {initial: "150000"},
 	"ssl_renegotiation_limit":             {initial: "0", accepted: oneOf("0")}, // Npgsql 4 sends it over TLS
+	skipConstraints:                       {initial: "off", accepted: boolean},
 	"statement_timeout":                   {initial: "0", accepted: anything},
-	"transaction_isolation":               {initial: readCommitted, accepted: levels},
+	transactionIsolation:                  {initial: readCommitted, accepted: levels},
 	"transaction_read_only":               {initial: "off", accepted: boolean},
 	"transaction_timeout":                 {initial: "0", accepted: oneOf("0")},
 	"whole_transactions":                  {initial: "on", accepted: boolean},
@@ -89,9 +90,12 @@ var knownSettings = map[string]setting{
 }
 
 const (
-	readCommitted = "read committed"
-	// PostgreSQL lacks these two settings, and cut_nanoseconds and whole_transactions. Workers read all but the first.
+	readCommitted        = "read committed"
+	transactionIsolation = "transaction_isolation"
+	defaultIsolation     = "default_transaction_isolation"
+	// PostgreSQL lacks these three settings, and cut_nanoseconds and whole_transactions. Workers read all but the first two.
 	autocommitWrites  = "autocommit_writes"
+	skipConstraints   = "skip_constraints"
 	postgresSemantics = "postgres_semantics"
 	// These bound the settings with a dot in their name, which are the client's own.
 	maxSettings     = 256
@@ -145,7 +149,7 @@ func (s *settings) with(name, value string) (_ *settings, err error) {
 		value = "on"
 	case known.accepted == boolean:
 		value = "off"
-	case name == "client_min_messages":
+	case name == "client_min_messages", known.accepted == levels:
 		value = lower
 	case isKnown && known.accepted != anything && name != "extra_float_digits":
 		value = known.initial
@@ -218,7 +222,7 @@ func settingName(t *tokens) string {
 	case t.take("time", "zone"):
 		return "timezone"
 	case t.take("transaction", "isolation", "level"):
-		return "transaction_isolation"
+		return transactionIsolation
 	case t.take("session", "authorization"):
 		return "session_authorization"
 	case t.take("names"):
@@ -294,10 +298,7 @@ func (c *session) change(name, value string, isLocal bool) error {
 	if err != nil {
 		return err
 	}
-	name, level := strings.ToLower(name), strings.ToLower(value)
-	if knownSettings[name].accepted == levels && (level == "repeatable read" || level == "serializable") {
-		c.warn("01000", "the isolation is read committed: each statement sees the rows that are stored when it reads them")
-	}
+	name = strings.ToLower(name)
 	isLocal = isLocal || strings.HasPrefix(name, "transaction_")
 	if !isLocal {
 		committed, err := c.tx.committed.with(name, value)

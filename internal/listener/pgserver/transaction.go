@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// transaction holds no snapshot and cannot undo a write, so it only groups settings and cursors. A session always has one.
+// transaction holds no snapshot and cannot undo a write, so it only groups settings, cursors and reads. A session always has one.
 type transaction struct {
 	kind      transactionKind
 	hasFailed bool
@@ -19,6 +19,7 @@ type transaction struct {
 	// blockWrites counts the statements after BEGIN that may have changed tables, and hasFailedWrite is set if one of those failed.
 	blockWrites    int64
 	hasFailedWrite bool
+	reads          readSet
 }
 
 type transactionKind uint8
@@ -50,6 +51,9 @@ func (c *session) restore(s savepoint) {
 
 func (c *session) startTransaction() {
 	clear(c.tx.savepoints)
+	if level := c.settings.values[defaultIsolation]; level != c.settings.values[transactionIsolation] {
+		c.settings, _ = c.settings.with(transactionIsolation, level) // both take the same values
+	}
 	c.tx = transaction{committed: c.settings, savepoints: c.tx.savepoints[:0]}
 	c.tx.savepoints = append(c.tx.savepoints, c.savepoint(""))
 }
@@ -167,12 +171,13 @@ func (c *session) finish(t tokens, commits bool) (tag string, _ error) {
 		c.warn("01000", c.tx.keptWrites())
 	}
 	readOnly := c.settings.values["transaction_read_only"]
+	level := c.settings.values[transactionIsolation]
 	c.endTransaction(tag == "COMMIT")
 	if !chains {
 		return tag, nil
 	}
 	c.tx.kind = explicitBlock
-	return tag, c.change("transaction_read_only", readOnly, true)
+	return tag, c.changeAll([]settingChange{{name: "transaction_read_only", value: readOnly}, {name: transactionIsolation, value: level}})
 }
 
 var errNoBlock = errorf("25P01", "savepoints can only be used in transaction blocks")
@@ -235,5 +240,5 @@ func (c *session) checkWrite() error {
 	if c.settings.values["default_transaction_read_only"] == "on" || c.settings.values["transaction_read_only"] == "on" {
 		return errorf("25006", "cannot write in a read-only session")
 	}
-	return nil
+	return c.checkReadsBeforeWrite()
 }

@@ -71,6 +71,7 @@ func (c *session) writeSession(ctx context.Context) sqlwrite.Session {
 	session.Zone = c.settings.zone
 	session.Types = &c.types
 	session.Notice = c.notice
+	session.SkipsConstraints = c.settings.values[skipConstraints] == "on"
 	return session
 }
 

@@ -164,8 +164,8 @@ type Tables struct {
 	PostgresListen string
 	// PostgresOptional lets the node start without that listener if it cannot be opened.
 	PostgresOptional bool
-	// PostgresSemantics gives its statements PostgreSQL's integer division and order of nulls, unless a session turns that off.
-	PostgresSemantics bool
+	// DisablePostgresSemantics gives its statements DuckDB's meaning, unless a session sets postgres_semantics.
+	DisablePostgresSemantics bool
 	// DisableAutoCreate is the opposite of [auto.create.tables.enable].
 	DisableAutoCreate bool
 	// WriterTTL [writer.ttl] is how long a bucket remembers an idle idempotent writer.

@@ -35,7 +35,7 @@ func sqlKeys() []key {
 			"The memory of each SQL worker, beside memory-limit; less if the container's limit leaves less."),
 		durationKey("sql-timeout", func(s *Server) *time.Duration { return &s.SQL.Timeout }, sqlpool.DefaultTimeout, time.Second,
 			"How long a statement of a SQL worker may take."),
-		boolKey("postgres-semantics", func(s *Server) *bool { return &s.Tables.PostgresSemantics },
-			"Give PostgreSQL clients its integer division and order of nulls, unless a session sets postgres_semantics."),
+		disablingKey("postgres-semantics", func(s *Server) *bool { return &s.Tables.DisablePostgresSemantics },
+			"Give PostgreSQL clients its results or an error, and not DuckDB's, unless a session sets postgres_semantics."),
 	}
 }

@@ -4,6 +4,7 @@ package sqlrows
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"time"
 	"unicode/utf8"
@@ -11,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
@@ -21,6 +23,20 @@ const MaxBytes = 16 << 20
 
 // NotNullViolation is the SQLSTATE of a null in a column that takes none.
 const NotNullViolation = "23502"
+
+var codesOfRefusals = map[error]string{
+	arrowcast.ErrNull: NotNullViolation, arrowcast.ErrOutOfRange: "22003", arrowcast.ErrLength: "22001", arrowcast.ErrBadText: "22P02",
+}
+
+// SQLState returns PostgreSQL's code for a value that a column has refused, and "" for any other error.
+func SQLState(err error) string {
+	for reason, code := range codesOfRefusals {
+		if errors.Is(err, reason) {
+			return code
+		}
+	}
+	return ""
+}
 
 const (
 	batchBytes  = 2 << 20
@@ -94,7 +110,7 @@ func (b *Builder) Append(texts [][]byte) (err error) {
 }
 
 func misfit(column arrow.Field, text []byte) error {
-	return errorf("22P02", "the value %s does not fit column %q, %s", arrowtext.Quote(string(text)), column.Name, describe(column))
+	return errorf(SQLState(arrowcast.WhyRefused(string(text), column.Type)), "the value %s does not fit column %q, %s", arrowtext.Quote(string(text)), column.Name, describe(column))
 }
 
 func wrongCount(texts [][]byte, columns int) error {

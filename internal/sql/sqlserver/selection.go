@@ -94,9 +94,31 @@ func (s *Selection) Parameters() *arrow.Schema { return s.parameters }
 // HasFilter reports whether the statement has a WHERE clause.
 func (s *Selection) HasFilter() bool { return s.statement.where != nil }
 
-// MayDifferInPostgres reports whether only a worker can give the filter PostgreSQL's meaning.
-func (s *Selection) MayDifferInPostgres() bool {
-	return s.HasFilter() && s.statement.where.MayRoundConstants(s.statement.table)
+// MayDifferInPostgres reports whether only a worker can give the filter PostgreSQL's meaning, for a row of [Selection.Parameters].
+func (s *Selection) MayDifferInPostgres(values arrow.RecordBatch) bool {
+	st := s.statement
+	switch {
+	case s.IsLookup():
+		return len(s.keyWarnings(values)) > 0
+	case !s.HasFilter():
+		return false
+	case st.where.MayRoundConstants(st.table):
+		return true
+	case len(st.textTypes) == 0:
+		return false
+	}
+	where, ok := st.withValues(values)
+	return !ok || len(st.textTypes.Warnings(where.Comparisons()...)) > 0
+}
+
+// keyWarnings returns those for the columns of a key that have another type in PostgreSQL.
+func (s *Selection) keyWarnings(key arrow.RecordBatch) (warnings []string) {
+	for i, column := range key.Columns() {
+		if _, isText := s.statement.textTypes[key.ColumnName(i)]; isText {
+			warnings = append(warnings, s.statement.textTypes.Warnings(filter.Comparison{Column: key.ColumnName(i), Constant: column.ValueStr(0)})...)
+		}
+	}
+	return warnings
 }
 
 // Scans reports whether the result may have many rows.
@@ -122,11 +144,7 @@ func (s *Selection) Find(ctx context.Context, key arrow.RecordBatch) (arrow.Reco
 		defer found.Release()
 	}
 	s.lookup.Warn(ctx, append([]string{}, s.statement.projection.Columns...))
-	for i, column := range key.Columns() {
-		if _, isText := s.statement.textTypes[key.ColumnName(i)]; isText {
-			warning.AddAll(ctx, s.statement.textTypes.Warnings(filter.Comparison{Column: key.ColumnName(i), Constant: column.ValueStr(0)}))
-		}
-	}
+	warning.AddAll(ctx, s.keyWarnings(key))
 	return s.statement.projection.Apply(found.Rows), nil
 }
 

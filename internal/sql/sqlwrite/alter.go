@@ -126,7 +126,7 @@ func (a alteration) run(ctx context.Context, s *Service, session Session) error 
 	case a.newName.text != "":
 		return a.rename(ctx, s, t)
 	case a.added.key != nil:
-		return a.addKey(ctx, s, t)
+		return a.addKey(ctx, s, session, t)
 	}
 	return a.changeColumns(ctx, s, session, t)
 }
@@ -164,7 +164,7 @@ func (a alteration) replace(ctx context.Context, s *Service, session Session) er
 // keepUnkeyed is the least that a rebuild allows. The old table has no row that the new one lacks.
 const keepUnkeyed = 5 * time.Minute
 
-func (a alteration) addKey(ctx context.Context, s *Service, t *tablecatalog.Table) error {
+func (a alteration) addKey(ctx context.Context, s *Service, session Session, t *tablecatalog.Table) error {
 	if err := s.authorizeRebuild(ctx, t); err != nil {
 		return err
 	}
@@ -175,13 +175,17 @@ func (a alteration) addKey(ctx context.Context, s *Service, t *tablecatalog.Tabl
 	if err != nil {
 		return err
 	}
+	skipped, err := session.skipConstraints(slices.Concat(a.added.unenforced, unenforcedKey(key))...)
+	if err != nil {
+		return err
+	}
 	keying := tableRebuild{service: s, table: t, command: "ADD PRIMARY KEY", keepOld: keepUnkeyed}
 	keying.shape.PrimaryKey = arrowcast.Names(arrow.NewSchema(key, nil))
 	keying.unchanged = "Table " + t.Name + " has all its rows, and no primary key"
 	if _, err := keying.run(ctx); err != nil {
 		return err
 	}
-	warnOf(ctx, t.Name, a.added.constraintWarnings())
+	warnOf(ctx, t.Name, skipped)
 	return nil
 }
 

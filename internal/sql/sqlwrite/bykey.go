@@ -94,6 +94,9 @@ func (k *byKey) check(t *tablecatalog.Table, given []arrow.Field) (assigned []st
 	if !t.Keyed() || slices.ContainsFunc(key, isOutsideKey) || (len(key) > 0 && len(key) < len(t.Options.PrimaryKey)) {
 		return nil, errNotByKey
 	}
+	if k.selectsRows() && unenforcedKey(key) != nil { // a constant may have another spelling than its row
+		return nil, errNotByKey
+	}
 	fields, err := selectColumns(given, k.assigned)
 	for _, f := range fields {
 		assigned = append(assigned, f.Name)

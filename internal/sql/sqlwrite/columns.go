@@ -3,6 +3,7 @@ package sqlwrite
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -10,13 +11,14 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/texttype"
 )
 
 // columnList has the columns and constraints of CREATE TABLE or ALTER TABLE.
 type columnList struct {
 	columns []columnDefinition
 	key     []name
-	// unenforced has the kinds of the constraints that tables do not have, such as CHECK.
+	// unenforced has the kinds of the constraints that tables do not have, such as CHECK, unless they say NOT ENFORCED.
 	unenforced []string
 }
 
@@ -27,6 +29,8 @@ type columnDefinition struct {
 	isNotNull  bool
 	hasDefault bool
 	isComputed bool
+	locale     string   // of its collation, or empty for the order of bytes
+	labels     []string // of an enum
 }
 
 // parseItem reads a column, or a constraint of the table.
@@ -45,7 +49,13 @@ func (l *columnList) parseItem(p *parser) {
 		l.setKey(p, p.names())
 		p.skipConstraintOptions()
 	case p.is("unique", "check", "exclude", "foreign"):
-		l.leaveOut(strings.Replace(strings.ToUpper(p.text), "FOREIGN", "FOREIGN KEY", 1))
+		kind := strings.Replace(strings.ToUpper(p.text), "FOREIGN", "FOREIGN KEY", 1)
+		p.skipExpression("not")
+		for p.is("not") && !p.comes("not", "enforced") { // as in NOT VALID
+			p.next()
+			p.skipExpression("not")
+		}
+		l.leaveOut(p, kind)
 		p.skipExpression()
 	case p.is("like"):
 		p.fail(unsupported("LIKE is not supported in CREATE TABLE; list the columns"))
@@ -78,6 +88,8 @@ func (l *columnList) parseColumn(p *parser, column name) {
 			c.isComputed = true
 			p.skipParentheses()
 			p.takeOneOf("stored", "virtual")
+		case p.take("collate"):
+			c.locale = p.collation()
 		case l.takeUnenforced(p):
 		default:
 			l.columns = append(l.columns, c)
@@ -91,29 +103,40 @@ func (l *columnList) parseColumn(p *parser, column name) {
 func (l *columnList) takeUnenforced(p *parser) bool {
 	switch {
 	case p.take("unique"):
-		l.leaveOut("UNIQUE")
+		l.leaveOut(p, "UNIQUE")
 	case p.take("check"):
-		l.leaveOut("CHECK")
 		p.skipParentheses()
-	case p.take("collate"):
-		l.leaveOut("COLLATE")
-		p.path(2)
+		l.leaveOut(p, "CHECK")
 	case p.take("references"):
-		l.leaveOut("FOREIGN KEY")
 		p.tableName()
 		if p.is("(") {
 			p.names()
 		}
+		l.leaveOut(p, "FOREIGN KEY")
 	default:
 		return false
 	}
 	return true
 }
 
-func (l *columnList) leaveOut(constraint string) {
-	if !slices.Contains(l.unenforced, constraint) {
+// leaveOut reads the options at the end of a constraint.
+func (l *columnList) leaveOut(p *parser, constraint string) {
+	p.skipConstraintOptions()
+	if !p.take("not", "enforced") && !slices.Contains(l.unenforced, constraint) {
 		l.unenforced = append(l.unenforced, constraint)
 	}
+}
+
+var byteOrder = regexp.MustCompile(`^(?i:c|c\..*|posix|default|ucs_basic|pg_c_utf8|pg_unicode_fast)$`)
+
+// collation reads the name of one, and returns its locale.
+func (p *parser) collation() string {
+	path := p.path(2)
+	locale := strings.TrimSuffix(path[len(path)-1].text, "-x-icu")
+	if byteOrder.MatchString(locale) {
+		return ""
+	}
+	return strings.Clone(locale)
 }
 
 func (l *columnList) setKey(p *parser, key []name) {
@@ -163,16 +186,14 @@ func (p *parser) skipConstraintOptions() {
 type caveat string
 
 const (
-	withoutLength    caveat = "a length is not enforced"
-	withoutPadding   caveat = "char(n) becomes text, so its length is not enforced, no spaces are added, and those at the end count in comparisons"
 	withoutPrecision caveat = "a numeric without a precision becomes numeric(38, 9)"
 	withoutRounding  caveat = "times keep their microseconds instead of being rounded"
-	asText           caveat = "a type that tables lack is stored, compared and sorted as text"
+	asText           caveat = "a type that tables lack is stored as text, so some comparisons need a cast"
 	withoutDefault   caveat = "defaults and sequences are not applied, so every write must give the value"
 	leftOut          caveat = "a generated column is left out of the table"
 )
 
-var caveats = []caveat{leftOut, asText, withoutDefault, withoutPrecision, withoutPadding, withoutLength, withoutRounding}
+var caveats = []caveat{leftOut, asText, withoutDefault, withoutPrecision, withoutRounding}
 
 // fields returns the columns that a table gets, and the warnings for what it does not get.
 func (l columnList) fields(session Session) (fields []arrow.Field, warnings []string, _ error) {
@@ -188,6 +209,9 @@ func (l columnList) fields(session Session) (fields []arrow.Field, warnings []st
 			return nil, nil, err
 		}
 		affected[difference] = append(affected[difference], c.name)
+		if declared := c.declaredText(difference); declared.Type != "" {
+			field = arrowcast.WithDeclared(field, declared)
+		}
 		field.Nullable = !c.isNotNull
 		if c.hasDefault {
 			field = arrowcast.WithDefault(field, true)
@@ -196,22 +220,66 @@ func (l columnList) fields(session Session) (fields []arrow.Field, warnings []st
 		fields = append(fields, field)
 	}
 	for _, each := range caveats {
-		if columns := affected[each]; columns != nil {
-			warnings = append(warnings, each.of(columns...))
+		columns := affected[each]
+		if columns == nil {
+			continue
 		}
+		if (each == leftOut || each == withoutRounding) && !session.SkipsConstraints {
+			return nil, nil, unsupported("%s. Change the definition, or %s", each.of(columns...), skipAdvice)
+		}
+		warnings = append(warnings, each.of(columns...))
 	}
-	return fields, append(warnings, l.constraintWarnings()...), nil
+	skipped, err := session.skipConstraints(l.unenforced...)
+	return fields, append(warnings, skipped...), err
+}
+
+// declaredText returns the zero value unless the column is stored as text, and is more than that.
+func (c columnDefinition) declaredText(difference caveat) arrowcast.Declared {
+	t := c.declared
+	d := arrowcast.Declared{Type: t.name, Locale: c.locale, Labels: c.labels}
+	if _, bare, _ := strings.Cut(t.name, "."); slices.Contains(textTypes, bare) { // pg_dump names the schema of an extension
+		d.Type = bare
+	}
+	switch {
+	case c.labels != nil:
+		d.Type = texttype.Enum
+	case t.name == "char", t.name == "varchar" && t.modifiers > 0:
+		d.Type = fmt.Sprintf("%s(%d)", t.name, max(t.precision, 1))
+	case t.name == "uuid" && t.isArray: // whose elements keep their spelling, unlike those of a capture
+		d.Type = "uuid[]"
+	case difference == asText, c.locale != "" && (t.name == "text" || t.name == "varchar"):
+	default:
+		return arrowcast.Declared{}
+	}
+	return d
 }
 
 func (c caveat) of(columns ...string) string {
 	return fmt.Sprintf("%s: %s", c, strings.Join(columns, ", "))
 }
 
-func (l columnList) constraintWarnings() []string {
-	if l.unenforced == nil {
-		return nil
+const skipAdvice = "accept that in a session of PostgreSQL's port with SET skip_constraints = on, or with the connection option -c skip_constraints=on"
+
+// skipConstraints returns the warning for some kinds of constraints that tables do not keep, or refuses them.
+func (s Session) skipConstraints(kinds ...string) (warnings []string, _ error) {
+	if len(kinds) == 0 {
+		return nil, nil
 	}
-	return []string{"only NOT NULL and PRIMARY KEY are kept, not " + strings.Join(l.unenforced, " or ")}
+	text := "tables do not enforce " + strings.Join(kinds, " or ")
+	if !s.SkipsConstraints {
+		return nil, unsupported("%s. Leave it out, add NOT ENFORCED to a constraint, or %s", text, skipAdvice)
+	}
+	return []string{text}, nil
+}
+
+// unenforcedKey returns a kind of constraint if a primary key would take equal values in different spellings, and else nil.
+func unenforcedKey(key []arrow.Field) []string {
+	for _, t := range texttype.DeclaredIn(arrow.NewSchema(key, nil)) {
+		if !t.KeepsEquality {
+			return []string{"a PRIMARY KEY of " + t.Name + " across different spellings of one value"}
+		}
+	}
+	return nil
 }
 
 // warnOf begins each warning with a table's name, since a script's warnings are read without its statements.

@@ -24,6 +24,8 @@ type Session struct {
 	Parameters []pgtypes.Value
 	// Types are those that the connection has declared. Only a client of PostgreSQL needs them.
 	Types *UserTypes
+	// SkipsConstraints accepts the rules that tables do not keep, such as UNIQUE, with a warning.
+	SkipsConstraints bool
 	// Notice, unless it is nil, is told what IF EXISTS or IF NOT EXISTS has skipped.
 	Notice func(string)
 	// Admit returns when some rows may be stored.

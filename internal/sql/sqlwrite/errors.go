@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 )
 
 // codedError has a SQLSTATE for PostgreSQL's clients, beside the kind that the other listeners report.
@@ -50,6 +51,8 @@ func failure(cause error, outcome string, mayHaveStored bool) error {
 	err := tableservice.Errorf(kind, "%.700s. %s", strings.TrimRight(tableservice.Message(cause), ". \n"), outcome)
 	if coded, ok := errors.AsType[*pgtypes.Error](cause); ok {
 		err = codedError{code: coded.Code, err: err}
+	} else if code := sqlrows.SQLState(cause); code != "" {
+		err = codedError{code: code, err: err}
 	}
 	if mayHaveStored {
 		return partialError{err: err}

@@ -68,6 +68,12 @@ func (p *parser) take(texts ...string) bool {
 	return true
 }
 
+// comes reports whether a series of keywords or symbols comes next.
+func (p *parser) comes(texts ...string) bool {
+	ahead := *p
+	return ahead.take(texts...)
+}
+
 // takeOneOf moves past the current token, if it is one of some keywords.
 func (p *parser) takeOneOf(texts ...string) {
 	if p.is(texts...) {

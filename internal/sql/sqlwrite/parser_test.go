@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 )
@@ -128,7 +129,7 @@ func defineColumn(t *testing.T, session Session, definition string) (_ arrow.Fie
 }
 
 func TestWhatAColumnDoesNotKeepGetsAWarning(t *testing.T) {
-	session := Session{SearchPath: []string{"s"}, Types: &UserTypes{}}
+	session := Session{SearchPath: []string{"s"}, Types: &UserTypes{}, SkipsConstraints: true}
 	for _, text := range []string{
 		`create type s."Mood" as enum ('a', 'b')`, "create domain year as int not null check (value > 0)", "create domain s.years s.year[] default '{}'",
 	} {
@@ -136,11 +137,11 @@ func TestWhatAColumnDoesNotKeepGetsAWarning(t *testing.T) {
 		require.NoError(t, err, text)
 	}
 	for _, c := range []struct{ definition, stored, warning string }{
-		{"character varying(5)[]", "list<string>", "length is not enforced: a"},
-		{"char", "string", "no spaces are added"},
+		{"character varying(5)[]", "list<string>", "^$"},
+		{"char", "string", "^$"},
 		{"timestamp(2) with time zone", "timestamp(us, UTC)", "microseconds"},
 		{"time(0)", "time(us)", "microseconds"},
-		{"numeric(78, 0)", "string", "as text: a"},
+		{"numeric(78, 0)", "string", "as text.*: a"},
 		{"numeric(5, -2)", "string", "as text"},
 		{"time with time zone", "string", "as text"},
 		{"bit varying(3)", "string", "as text"},
@@ -155,8 +156,9 @@ func TestWhatAColumnDoesNotKeepGetsAWarning(t *testing.T) {
 		{"int[] default array[1, 2]::int[] not null", "list<int32> not null", "defaults"},
 		{"int default case when 1 is not null then 2 end", "int32", "defaults"},
 		{"text default null::character varying", "string", "^$"},
-		{"int constraint f references s.u (id) on delete set null on update no action deferrable not null", "int32 not null", "not FOREIGN KEY$"},
-		{`text collate pg_catalog."C" unique, constraint c check (a in ('x', ')')), exclude using gist (a with =)`, "string", "COLLATE or UNIQUE or CHECK or EXCLUDE"},
+		{"int constraint f references s.u (id) on delete set null on update no action deferrable not null", "int32 not null", "not enforce FOREIGN KEY$"},
+		{`text collate pg_catalog."C" unique, constraint c check (a in ('x', ')')), exclude using gist (a with =)`, "string", "enforce UNIQUE or CHECK or EXCLUDE"},
+		{"int check (a > 0) not enforced not null, foreign key (a) references u on delete set null not deferrable not enforced", "int32 not null", "^$"},
 		{"text generated always as (z::text) stored", "int32", "left out of the table: a"},
 	} {
 		field, warnings := defineColumn(t, session, c.definition)
@@ -166,6 +168,29 @@ func TestWhatAColumnDoesNotKeepGetsAWarning(t *testing.T) {
 		}
 		require.Equal(t, c.stored, stored, c.definition)
 		require.Regexp(t, c.warning, warnings, c.definition)
+	}
+}
+
+func TestARuleThatTablesDoNotKeepIsRefusedByDefault(t *testing.T) {
+	for _, definition := range []string{
+		"int unique", "int check (a > 0) not null", "int references u", "int, check (a is not null) not valid", "int unique not enforced check (a > 0)",
+		"time(0)", "int generated always as (1) stored",
+	} {
+		d := Parse("create table t (a "+definition+")", true)
+		require.NoError(t, d.err, definition)
+		_, _, err := d.definition.(tableCreation).columns.fields(Session{})
+		require.ErrorContains(t, err, "skip_constraints", definition)
+	}
+}
+
+func TestATextColumnKeepsItsDeclaredTypeAndCollation(t *testing.T) {
+	for definition, want := range map[string][2]string{
+		"varchar": {}, `text collate "C"`: {}, "character varying(5)[]": {"varchar(5)"}, "char": {"char(1)"}, "bpchar": {"bpchar"},
+		"public.citext": {"citext"}, "numeric(50, 0)": {"numeric"}, `text collate pg_catalog."de-DE-x-icu"`: {"text", "de-DE"},
+	} {
+		field, _ := defineColumn(t, Session{}, definition)
+		name, locale := arrowcast.DeclaredType(field)
+		require.Equal(t, want, [2]string{name, locale}, definition)
 	}
 }
 

@@ -17,6 +17,15 @@ func (s skipped) run(ctx context.Context, _ *Service, _ Session) error {
 	return nil
 }
 
+// trigger is CREATE TRIGGER, on which stored values would depend.
+type trigger struct{}
+
+func (trigger) run(ctx context.Context, _ *Service, session Session) error {
+	warnings, err := session.skipConstraints("triggers")
+	warning.AddAll(ctx, warnings)
+	return err
+}
+
 const (
 	noOwners = "owners are not kept; 'tidemark acl' gives rights"
 	noGrants = "GRANT has no effect; 'tidemark acl' gives rights"
@@ -49,6 +58,8 @@ func parseSkipped(p parser) *Direct {
 		return &Direct{Command: command, definition: skipped(noOwners)}
 	case p.has("begin", "atomic"): // a query is divided at the semicolons of such a body, whose statements must not run
 		return &Direct{Command: command, err: unsupported("functions with BEGIN ATOMIC are not supported")}
+	case verb == "CREATE" && object == "trigger":
+		return &Direct{Command: command, definition: trigger{}}
 	case slices.Contains(absentObjects, object), verb == "DROP" && (object == "type" || object == "domain"):
 		return &Direct{Command: command, definition: skipped(command + " has no effect, since the server keeps no such objects")}
 	}

@@ -59,6 +59,11 @@ func (c tableCreation) run(ctx context.Context, s *Service, session Session) err
 	if err != nil {
 		return err
 	}
+	skipped, err := session.skipConstraints(unenforcedKey(key)...)
+	if err != nil {
+		return err
+	}
+	warnings = append(warnings, skipped...)
 	database, _, err := s.resolveSchema(ctx, c.table.schemaForNew(session))
 	if err != nil {
 		return err
@@ -94,7 +99,7 @@ func (s *Service) find(ctx context.Context, session Session, table tableName) (*
 	return s.table(ctx, full)
 }
 
-// index is CREATE INDEX, which only warns. It would change no result, and pandas sends it between creating a table and filling it.
+// index is CREATE INDEX, which only warns unless it is UNIQUE. It would change no result, and pandas sends it between creating a table and filling it.
 type index struct {
 	table    tableName
 	isUnique bool
@@ -118,9 +123,13 @@ func (i index) run(ctx context.Context, s *Service, session Session) error {
 	if err != nil {
 		return err
 	}
-	warning.Add(ctx, "no index was created on %q: tables have none besides their primary key", t.Name)
 	if i.isUnique {
-		warnOf(ctx, t.Name, columnList{unenforced: []string{"UNIQUE"}}.constraintWarnings())
+		skipped, err := session.skipConstraints("UNIQUE")
+		if err != nil {
+			return err
+		}
+		warnOf(ctx, t.Name, skipped)
 	}
+	warning.Add(ctx, "no index was created on %q: tables have none besides their primary key", t.Name)
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 )
 
@@ -80,6 +81,12 @@ func (p *parser) sqlType() sqlType {
 	if !p.take("without", "time", "zone") && p.take("with", "time", "zone") {
 		t.name += "tz"
 	}
+	switch {
+	case t.name == "char" && !p.isPostgres: // DuckDB's has no padding
+		t.name = "varchar"
+	case word == "bpchar" && t.modifiers == 0: // unlike char, it has any length
+		t.name = word
+	}
 	t.isArray = p.take("[", "]") || p.take("array")
 	return t
 }
@@ -113,6 +120,7 @@ var textTypes = []string{
 	otherType, "money", "inet", "cidr", "macaddr", "macaddr8", "xml", "tsvector", "tsquery", "bit", "varbit", "timetz", "name", "pg_lsn", "jsonpath",
 	"regclass", "regtype", "point", "line", "lseg", "box", "path", "polygon", "circle", "int4range", "int8range", "numrange", "daterange", "tsrange",
 	"tstzrange", "int4multirange", "int8multirange", "nummultirange", "datemultirange", "tsmultirange", "tstzmultirange", "citext", "hstore", "ltree",
+	"bpchar",
 }
 
 // isOnlyText takes any name with a schema for a type of PostgreSQL. An unknown one without is more likely a mistake.
@@ -132,10 +140,10 @@ func (t sqlType) column(column string) (arrow.Field, caveat, error) {
 		return exact, "", nil
 	case t.name == "oid":
 		nearest.name = "int8"
-	case t.name == "varchar":
-		difference = withoutLength
-	case t.name == "char":
-		difference = withoutPadding
+	case t.name == "varchar", t.name == "char":
+		if t.modifiers > 1 || (t.modifiers == 1 && (t.precision < 1 || t.precision > arrowcast.MaxLength)) {
+			return exact, "", invalidAs("22023", "the length of column %.100q must be from 1 to %d", column, arrowcast.MaxLength)
+		}
 	case slices.Contains([]string{"time", "timestamp", "timestamptz", "interval"}, t.name) && t.modifiers < 2 && t.precision <= 6:
 		nearest.name = t.name
 		difference = withoutRounding

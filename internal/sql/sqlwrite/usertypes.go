@@ -1,6 +1,7 @@
 package sqlwrite
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -10,11 +11,12 @@ import (
 // UserTypes has the domains and other types that one connection has declared. They are not stored: a dump declares them before its
 // tables, whose columns get their base types. The zero value is empty. It is not safe for concurrent use.
 type UserTypes struct {
-	byName map[string]columnDefinition // with its schema
+	byName     map[string]columnDefinition // with its schema
+	labelBytes int
 }
 
 // These bound the memory of a connection's types.
-const maxUserTypes, maxTypeNameBytes = 10_000, 256
+const maxUserTypes, maxTypeNameBytes, maxLabelBytes = 10_000, 256, 4 << 20
 
 // otherType stands for an enum, a range or a composite type.
 const otherType = "user-defined"
@@ -34,7 +36,15 @@ func parseDomain(p *parser) (c typeCreation) {
 
 func parseType(p *parser) (c typeCreation) {
 	c.name = p.tableName()
-	c.definition.columns = []columnDefinition{{declared: sqlType{name: otherType}}}
+	column := columnDefinition{declared: sqlType{name: otherType}}
+	if p.take("as", "enum", "(") {
+		column.labels = []string{}
+		if !p.is(")") {
+			column.labels = list(p, ",", func() string { return strings.Clone(p.quotedText()) })
+		}
+		p.expect(")")
+	}
+	c.definition.columns = []columnDefinition{column}
 	p.skipRest()
 	return c
 }
@@ -43,8 +53,18 @@ func (c typeCreation) run(ctx context.Context, _ *Service, session Session) erro
 	types := session.Types
 	full := c.name.schemaForNew(session).text + "." + c.name.table().text
 	base := session.withBaseType(c.definition.columns[0])
-	if len(types.byName) >= maxUserTypes || len(full)+len(base.declared.name) > maxTypeNameBytes {
-		return invalidAs("54000", "a connection declares at most %d types, with names of %d bytes", maxUserTypes, maxTypeNameBytes)
+	labelBytes := types.labelBytes
+	for _, label := range base.labels {
+		const headerBytes = 16
+		labelBytes += headerBytes + len(label)
+	}
+	if len(types.byName) >= maxUserTypes || len(full)+len(base.declared.name)+len(base.locale) > maxTypeNameBytes || labelBytes > maxLabelBytes {
+		return invalidAs("54000", "a connection declares at most %d types, with names of %d bytes and %d bytes of labels in all",
+			maxUserTypes, maxTypeNameBytes, maxLabelBytes)
+	}
+	skipped, err := session.skipConstraints(c.definition.unenforced...)
+	if err != nil {
+		return err
 	}
 	if _, _, err := base.declared.column(full); err != nil {
 		return err
@@ -54,8 +74,9 @@ func (c typeCreation) run(ctx context.Context, _ *Service, session Session) erro
 	}
 	base.declared.name = strings.Clone(base.declared.name) // or it would keep the statement's text
 	types.byName[full] = base
+	types.labelBytes = labelBytes
 	warning.Add(ctx, "type %s is not stored; only this connection can give it to a column, which gets its base type or text", full)
-	warnOf(ctx, full, c.definition.constraintWarnings())
+	warnOf(ctx, full, skipped)
 	return nil
 }
 
@@ -75,11 +96,13 @@ func (s Session) withBaseType(c columnDefinition) columnDefinition {
 		c.isNotNull = c.isNotNull || base.isNotNull
 		c.hasDefault = c.hasDefault || base.hasDefault
 	case base.declared.isArray:
-		base.declared = sqlType{name: otherType}
+		base = columnDefinition{declared: sqlType{name: otherType}}
 	default:
 		base.declared.isArray = true
 	}
 	c.declared = base.declared
+	c.labels = base.labels
+	c.locale = cmp.Or(c.locale, base.locale)
 	return c
 }
 

@@ -164,7 +164,7 @@ func TestPostgres_SettingsFollowTransactionBlocks(t *testing.T) {
 	f := startPostgres(t, nodetest.New(t))
 	f.expect(
 		"set time zone 'Europe/Berlin'", "[]", "set time zone 'Mars'", "22023", "set work_mem = '1GB'", "42704", "set datestyle = german", "22023",
-		"begin isolation level repeatable read", "[]", "show transaction_isolation", "[[read committed]]",
+		"begin isolation level repeatable read", "[]", "show transaction_isolation", "[[repeatable read]]",
 		"set local time zone -3", "[]", "set app.tenant to 7", "[]", "show timezone", "[[Etc/GMT+3]]",
 		"savepoint s", "[]", "set app.tenant to 8", "[]",
 		"insert into t values (4, 'x')", "25001", "select 1", "25P02", "rollback to s", "[]",
@@ -174,6 +174,23 @@ func TestPostgres_SettingsFollowTransactionBlocks(t *testing.T) {
 	)
 	require.Equal(t, "Europe/Berlin", f.db.PgConn().ParameterStatus("TimeZone"))
 	require.Equal(t, "[[5s]]", queryText(f.ctx, f.connect("options=-c%20statement_timeout%3D5s"), "show statement_timeout"))
+}
+
+func TestPostgres_ARepeatableReadFailsOnceItsTableHasChanged(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	const count, lookup = "select count(*) from t", "select name from t where id = 1"
+	f.expect("set session characteristics as transaction isolation level serializable", "[]", "begin", "[]", count, "[[3]]", lookup, "[[Ana]]")
+	f.write(people, `[1,"Bo"]`)
+	f.expect(lookup, "40001", "rollback and chain", "[]", lookup, "[[Bo]]", count, "[[3]]", "commit", "[]")
+
+	f.expect("set autocommit_writes = on", "[]", "begin", "[]", count, "[[3]]", "insert into t values (4, 'x')", "[]", count, "[[4]]")
+	f.write(people, `[5,"y"]`)
+	f.expect("insert into t values (6, 'x')", "40001")
+	f.db = f.connect("")
+	f.expect("begin", "[]", count, "[[5]]")
+	f.write(people, `[6,"z"]`)
+	f.expect(count, "[[6]]")
 }
 
 func TestPostgres_CursorsAndCopyGiveEachRowOnce(t *testing.T) {

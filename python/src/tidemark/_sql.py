@@ -134,7 +134,9 @@ class Engine:
             self._run(statement, None, frames)
         return self._run(last, parameters, frames, is_exact)
 
-    def find_change(self, statement: Statement, frames: Mapping[str, Any], types_parameters: bool = False) -> Change | None:
+    def find_change(
+        self, statement: Statement, frames: Mapping[str, Any], types_parameters: bool = False, rounds: bool = False
+    ) -> Change | None:
         """Returns None unless a statement changes rows of a table of the server, other than by a plain INSERT. It runs nothing."""
         target = changed_table(statement)
         if target is None or (statement.words[:2] == ["insert", "into"] and {"conflict", "returning"}.isdisjoint(statement.words)):
@@ -149,7 +151,7 @@ class Engine:
         self._check_write(target, frames)
         read_at = begin_change(source)
         if read_at is not None:
-            return Change(found, (table, source), read_at, cursor, types_parameters)
+            return Change(found, (table, source), read_at, cursor, types_parameters, rounds)
         if target.command == DELETE and found.condition and not (found.source or found.returning or found.named_queries):
             return None  # `Write` has the DELETE of release 0.10.0
         raise InvalidError("Not implemented Error: this statement needs every node of the cluster to run release 0.11.0 or later")

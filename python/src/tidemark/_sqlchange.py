@@ -70,13 +70,14 @@ class Change:
         read_at: list[Document],
         cursor: "duckdb.DuckDBPyConnection",
         types_parameters: bool,
+        rounds: bool,
     ) -> None:
         self._table, self._source = opened
         self._read_at = read_at
         schema = readable_schema(self._table.schema)
         types = (str(kind) for kind in cursor.from_arrow(schema.empty_table()).types)
         names = {name: kind.replace("FLOAT", "REAL", kind.startswith("FLOAT")) for name, kind in zip(schema.names, types, strict=True)}
-        self._query = ChangeQuery(found, self._table, names, types_parameters)
+        self._query = ChangeQuery(found, self._table, names, types_parameters, rounds)
         self.name = self._table.name
         self.pending: pa.Table | None = None  # rows that replace those of their keys, and that the table lacks so far
         self.command = found.target.command

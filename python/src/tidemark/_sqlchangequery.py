@@ -22,6 +22,7 @@ TARGET = "tidemark:target"  # the named query for the table's rows and their pos
 END_MARK = "BOOLEAN[][][]"  # the type of a column after those that an INSERT names
 
 _VOLATILE = {"random", "uuid", "uuidv4", "uuidv7", "gen_random_uuid", "clock_timestamp"}
+_COMPUTING = {"+", "*", "/", "("}
 _PARAMETER = re.compile(r"\$\w+")
 
 
@@ -29,13 +30,22 @@ def _own(name: str) -> str:
     return quote_name(f"tidemark:{name}")
 
 
+def _has_declared_scale(kind: pa.DataType) -> bool:
+    """A numeric without a precision is stored as decimal(38, 9), but PostgreSQL would keep all its digits."""
+    return pa.types.is_decimal(kind) and (kind.precision, kind.scale) != (38, 9)
+
+
 _ACTION, _OLD_ACTION, _IS_NEW, _HAS_SOURCE, _END = map(_own, ("action", "old_action", "is_new", "has_source", "end"))
 _HAS_TARGET = f"{quote_name(POSITION[-1])} IS NOT NULL"
 
 
 class ChangeQuery:
-    def __init__(self, found: Clauses, table: Description, types: dict[str, str], types_parameters: bool) -> None:
-        """types has DuckDB's for each column. types_parameters casts a bare parameter to that of its column, which may round it."""
+    def __init__(self, found: Clauses, table: Description, types: dict[str, str], types_parameters: bool, rounds: bool) -> None:
+        """types has DuckDB's for each column. types_parameters casts a bare parameter to that of its column, which may round it.
+
+        rounds gives a computed decimal the scale of its column, as PostgreSQL does.
+        """
+        self._rounds = rounds
         self._found = found
         self._table = table
         self._types = types
@@ -79,7 +89,7 @@ class ChangeQuery:
             raise InvalidError("BY NAME and OR REPLACE go only with a plain INSERT")
         fields = self._fields(found.target.columns)
         given = {each.name: _own(f"given:{at}") for at, each in enumerate(fields)}
-        typed = [f"CAST({given.get(name, 'NULL')} AS {self._types[name]}) AS {quote_name(name)}" for name in table.schema.names]
+        typed = [f"{self._as_stored(given.get(name, 'NULL'), name)} AS {quote_name(name)}" for name in table.schema.names]
         rows = f"(SELECT *, NULL::{END_MARK} FROM ({self._typed_rows(fields)}\n)) AS given({', '.join(given.values())}, {_END})"
         source = f"SELECT {', '.join([*typed, *given.values(), _END])}, row_number() OVER () AS {_own('number')} FROM {rows}"
         key = list(map(quote_name, table.primary_key))
@@ -96,6 +106,15 @@ class ChangeQuery:
         self._clauses = [*updates, Clause(NEW, INSERT, columns=list(given), values=[f"excluded.{each}" for each in given.values()])]
         self._inserted[_END] = f"excluded.{_END}"
         self.end_at = self._output(_END, None)
+
+    def _as_stored(self, value: str, column: str) -> str:
+        """Casts a value to the type of a column, and pads it for a char(n)."""
+        cast = f"CAST({value} AS {self._types[column]})"
+        padded = re.fullmatch(r"char\((\d+)\)", self._table.text_types.get(column, {}).get("name", ""))
+        if not padded or self._types[column] != "VARCHAR":
+            return cast
+        is_long = f"length(rtrim({cast}, ' ')) > {padded[1]}"
+        return f"CASE WHEN {is_long} THEN error('a text is too long for {padded[0]}') ELSE rpad({cast}, {padded[1]}, ' ') END"
 
     def _typed_rows(self, fields: list[pa.Field]) -> str:
         """Returns the query of an INSERT, with the parameters of its VALUES typed."""
@@ -167,6 +186,8 @@ class ChangeQuery:
         for at, (column, value) in enumerate(zip(fields, clause.values, strict=True)):
             if self._types_parameters and _PARAMETER.fullmatch(value):
                 value = f"{value}::{self._types[column.name]}"
+            if self._rounds and _has_declared_scale(column.type) and not _COMPUTING.isdisjoint(Statement(value).words):
+                value = f"CAST(({value}\n) AS {self._types[column.name]})"
             if self._found.target.command != UPDATE:  # it must not fail on the rows of other actions
                 value = f"CASE WHEN {self._choice(clause.rows == NEW)} = {index} THEN ({value}\n) END"
             values[column.name] = _own(f"{index}:{at}")
@@ -235,8 +256,8 @@ class ChangeQuery:
     def _new_row(self) -> str:
         """Returns the columns that RETURNING sees: those of the new row, or of the deleted one."""
         columns = []
-        for name, kind in self._types.items():
-            cases = (f"WHEN {at} THEN CAST({values.get(name, 'NULL')} AS {kind})" for at, values in enumerate(self._new_values))
+        for name in self._types:
+            cases = (f"WHEN {at} THEN {self._as_stored(values.get(name, 'NULL'), name)}" for at, values in enumerate(self._new_values))
             columns.append(f"CASE {_ACTION} {' '.join(cases)} END AS {quote_name(name)}")
         return ", ".join(columns)
 

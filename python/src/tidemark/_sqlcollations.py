@@ -62,6 +62,7 @@ class CollatedKey:
             pending += [(each, change) for each in lineage.origins(operands) if (each, change) not in pending]
         collated = [types[each] for each, _ in self.columns if each in types and types[each].locale]
         self.warning = collated[0].collation_warning() if collated else ""
+        self.locale = collated[0].locale if collated else ""
         self.can_check = can_check and all(each.alphabetical for each in collated)
 
     def add(self, values: pa.Array, change: _Change) -> None:
@@ -93,6 +94,16 @@ def collated_keys(lineage: Lineage, types: Mapping[Stored, TextType]) -> list[Co
         if operands and not any(isinstance(each, Node) and each.kind == "COLLATE" for each in operands):
             keys.append(CollatedKey(lineage, types, operands, can_check=False))
     return [key for key in keys if key.warning]
+
+
+def collated_origins(lineage: Lineage, types: Mapping[Stored, TextType], sources: Iterable[Source]) -> list[Stored]:
+    """Returns the columns of plain text whose collation a computed text inherits."""
+    if not any(each.locale for each in types.values()):
+        return []
+    origins = lineage.origins(sources)
+    origins += [each.child for each in origins if isinstance(each, Node) and each.kind == "COLLATE" and each["collation"].lower() != "c"]
+    columns = (each for each, _ in CollatedKey(lineage, types, origins, can_check=False).columns)
+    return [each for each in columns if each in types and types[each].locale and types[each].name == "text"]
 
 
 class CollationCheck:

@@ -1,4 +1,4 @@
-"""Finds the captured columns that a query compares as text, where PostgreSQL would compare values of another type.
+"""Finds the captured or declared columns that a query compares as text, where PostgreSQL would compare values of another type.
 
 The server's package texttype says how each type compares.
 """
@@ -165,7 +165,9 @@ class TextComparisons:
             return bool(kind.spelling and re.fullmatch(kind.spelling, text))
         if text is None and is_untyped(other):
             return True
-        if other.kind == "CAST" and type_of_cast(other)[0] in _VALUE_TYPES:
+        if other.function == "error" or (other.kind == "CAST" and type_of_cast(other)[0] in _VALUE_TYPES):
+            return True
+        if other.function == "rpad" and kind.name == f"char({other.arguments[1].integer})":
             return True
         return kind.keeps_equality and not kind.padded
 

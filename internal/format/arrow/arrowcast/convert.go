@@ -15,6 +15,14 @@ import (
 // ErrMismatch is returned for columns or values that do not fit the table.
 var ErrMismatch = errors.New("schema mismatch")
 
+// Some errors that match [ErrMismatch] also match one of these.
+var (
+	ErrNull       = errors.New("a null in a column that takes none")
+	ErrOutOfRange = errors.New("a number that its type cannot hold")
+	ErrLength     = errors.New("a text of a wrong length")
+	ErrBadText    = errors.New("a text that is no value of its type")
+)
+
 // ErrDropped is returned for a value of a column or field that the table no longer has.
 var ErrDropped = errors.New("was dropped after the write began, so its values cannot be stored")
 
@@ -31,6 +39,16 @@ func mismatch(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrMismatch, fmt.Sprintf(format, args...))
 }
 
+// refusal is a mismatch with its reason.
+type refusal struct{ err, reason error }
+
+func (r refusal) Error() string   { return r.err.Error() }
+func (r refusal) Unwrap() []error { return []error{r.err, r.reason} }
+
+func refused(reason error, format string, args ...any) error {
+	return refusal{err: mismatch(format, args...), reason: reason}
+}
+
 // maxConvertedBytes bounds what one step of a conversion allocates.
 const maxConvertedBytes = 128 << 20
 
@@ -40,10 +58,12 @@ type Converter struct {
 	row      rowcodec.Mapping // its children are the columns of to
 	lossless bool
 	retypes  bool
+	rules    []*textRule
+	mode     ruleMode
 }
 
 // ByName matches input columns, and the fields of their structs, to a table's in any order. Missing ones become null, and
-// numbers and times are cast where no value changes.
+// numbers and times are cast where no value changes. Texts must keep to what was [Declared], and a char(N) is padded.
 func ByName(from, to *arrow.Schema) (*Converter, error) { return matcher{}.converter(from, to) }
 
 // Retype is [ByName], and also converts any value to text, and a value to another type by way of its text if that loses nothing. So
@@ -60,7 +80,7 @@ func (r matcher) converter(from, to *arrow.Schema) (*Converter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Converter{to: to, row: row, retypes: r.text}, nil
+	return &Converter{to: to, row: row, retypes: r.text, rules: textRules(to)}, nil
 }
 
 // Exact is [ByName] for input that must have the table's names, order and types, apart from encodings.
@@ -74,6 +94,7 @@ func Exact(from, to *arrow.Schema) (*Converter, error) {
 			return nil, mismatch("column %d must be %q of type %s", i, f.Name, f.Type)
 		}
 	}
+	c.mode = checkOnly
 	return c, nil
 }
 
@@ -141,6 +162,10 @@ func (c *Converter) convert(rows arrow.RecordBatch, from, to int64) (_ arrow.Rec
 			columns[i] = array.MakeFromData(g.gather(column, f.Type, m, indices))
 		}
 		defer columns[i].Release()
+		if c.rules != nil && c.rules[i] != nil {
+			g.column = f.Name
+			columns[i] = g.applyRule(c.rules[i], columns[i], c.mode)
+		}
 		if err := checkNulls(f, columns[i], from); err != nil {
 			return nil, err
 		}
@@ -153,13 +178,13 @@ func checkNulls(f arrow.Field, column arrow.Array, firstRow int64) error {
 		return nil
 	}
 	if firstRow == 0 && column.Len() == 1 {
-		return mismatch("column %q cannot be null", f.Name)
+		return refused(ErrNull, "column %q cannot be null", f.Name)
 	}
 	row := 0
 	for column.DataType().ID() != arrow.NULL && column.IsValid(row) {
 		row++
 	}
-	return mismatch("column %q cannot be null, but is in row %d of the batch (counted from 0)", f.Name, firstRow+int64(row))
+	return refused(ErrNull, "column %q cannot be null, but is in row %d of the batch (counted from 0)", f.Name, firstRow+int64(row))
 }
 
 // Subset returns the columns of a table that the input has or that are required, in the table's order.

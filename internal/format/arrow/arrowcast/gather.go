@@ -203,7 +203,7 @@ func (g *gatherer) fixed(source arrow.Array, to arrow.DataType, indices []int32)
 		case cast == nil:
 			copy(out[i*width:], value)
 		case !cast(out[i*width:][:width], value) && !reparse(out[i*width:][:width], int(at)):
-			panic(abort{mismatch("a value of type %s does not fit %s", from, to)})
+			panic(abort{refused(ErrOutOfRange, "a value of type %s does not fit %s", from, to)})
 		}
 	}
 	return out

@@ -51,7 +51,7 @@ func (r matcher) matchNames(from, to []arrow.Field, parent string) (rowcodec.Map
 	}
 	for i, f := range to {
 		if m.Children[i].Source < 0 && !f.Nullable {
-			return m, mismatch("%s is missing and cannot be null", describe(parent, f.Name))
+			return m, refused(ErrNull, "%s is missing and cannot be null", describe(parent, f.Name))
 		}
 	}
 	return m, nil

@@ -3,6 +3,8 @@ package arrowcast
 import (
 	"cmp"
 	"maps"
+	"regexp"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -102,12 +104,27 @@ func (g *gatherer) reparser(source arrow.Array, to arrow.DataType) func(dst []by
 	}
 }
 
+var wholeNumber = regexp.MustCompile(`^\s*[+-]?\d+\s*$`)
+
+// WhyRefused returns [ErrOutOfRange] or [ErrBadText] for a text that a type does not take.
+func WhyRefused(text string, t arrow.DataType) error {
+	if !arrow.IsInteger(t.ID()) {
+		text = strings.Replace(text, ".", "", 1)
+	}
+	if arrowtext.IsNumber(t) && wholeNumber.MatchString(text) {
+		return ErrOutOfRange
+	}
+	return ErrBadText
+}
+
 // fromText undoes [gatherer.toText] for a reader that began before the change, and refuses text that toText does not make. For [Retype] it
 // takes any spelling of a value.
 func (g *gatherer) fromText(source arrow.Array, to arrow.DataType, m rowcodec.Mapping, indices []int32) arrow.ArrayData {
 	via := cmp.Or(m.Via, to)
 	m.Via = nil
-	refuse := func(text string) { panic(abort{mismatch("the text %s does not fit %s", arrowtext.Quote(text), to)}) }
+	refuse := func(text string) {
+		panic(abort{refused(WhyRefused(text, to), "the text %s does not fit %s", arrowtext.Quote(text), to)})
+	}
 	b := array.NewBuilder(memory.DefaultAllocator, via)
 	parse := arrowtext.NewParser(b, true, arrowtext.Style{Decimal: '.', Lossless: g.retypes})
 	value := binaryValues(source)

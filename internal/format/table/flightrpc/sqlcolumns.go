@@ -17,7 +17,7 @@ type SQLColumns struct {
 	Quotients []string `json:"quotient_columns,omitempty"`
 	// Retyped are the columns of a view from before release 0.9.0 that would now get PostgreSQL's kind of number, which is another.
 	Retyped []string `json:"retyped_columns,omitempty"`
-	// TextTypes has the text columns that have another type or a collation in the source of a capture.
+	// TextTypes has the text columns that have another type or a collation in the source of a capture, or in CREATE TABLE.
 	TextTypes texttype.Columns `json:"text_types,omitempty"`
 }
 

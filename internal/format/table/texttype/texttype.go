@@ -9,6 +9,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
 )
 
@@ -65,7 +68,7 @@ var known = map[string]Type{
 // Of takes a name of pg_type, [Enum], or char(N). It reports false for text that is compared by its bytes, and for the types that
 // PostgreSQL does not compare.
 func Of(name string, collation Collation) (_ Type, differs bool) {
-	if name == "varchar" || name == "name" {
+	if name == "varchar" || strings.HasPrefix(name, "varchar(") || name == "name" {
 		name = "text"
 	}
 	if slices.Contains([]string{"", "char", "json", "xml"}, name) || (name == "text" && collation == Collation{}) {
@@ -109,6 +112,26 @@ func (t Type) isSpeltAsStored(constant string) bool {
 
 // Columns has the types of some of a table's columns, by name.
 type Columns map[string]Type
+
+// DeclaredIn returns the types that SQL has given the columns of a table. It is nil if all compare as text.
+func DeclaredIn(schema *arrow.Schema) (all Columns) {
+	for i := range schema.NumFields() {
+		f := schema.Field(i)
+		name, locale := arrowcast.DeclaredType(f)
+		t, differs := Of(name, Collation{Locale: locale})
+		if !differs {
+			continue
+		}
+		if slices.Contains([]string{"inet", "cidr", "macaddr", "money"}, name) { // only a capture's source gives each value one spelling
+			t = Type{Name: name, Advice: t.Advice}
+		}
+		if all == nil {
+			all = Columns{}
+		}
+		all[f.Name] = t
+	}
+	return all
+}
 
 func (all Columns) find(name string) (Type, bool) {
 	if t, found := all[name]; found {

@@ -135,8 +135,12 @@ func (l *Lookup) MatchKeys(input *arrow.Schema) error {
 	}
 	l.router = routing.New(options)
 	prefix, err := l.table.Newest().Select(options.PrimaryKey[:n])
+	if err != nil {
+		return err
+	}
+	converter, err := arrowcast.ByName(input, prefix.Schema)
 	if err == nil {
-		l.converter, err = arrowcast.ByName(input, prefix.Schema)
+		l.converter = converter.ForLookup()
 	}
 	return err
 }

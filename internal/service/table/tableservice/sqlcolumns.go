@@ -29,11 +29,12 @@ func (s *Feeds) SQLColumns(name string) flightrpc.SQLColumns {
 	chain := s.chain(t)
 	own := fedColumns(chain, t.Name)
 	if len(own.Origins) == 0 {
+		own.TextTypes = s.ownTextTypes(chain, t.Name)
 		return own.SQLColumns
 	}
 	own.TextTypes = texttype.Columns{}
 	for column := range own.Origins {
-		if found, exists := textTypeOf(chain, Origin{Table: t.Name, Column: column}); exists {
+		if found, exists := s.textTypeOf(chain, Origin{Table: t.Name, Column: column}); exists {
 			own.TextTypes[column] = found
 		}
 	}
@@ -49,12 +50,24 @@ func fedColumns(chain []link, table string) FedColumns {
 	return chain[at].feeds[0].Columns
 }
 
+// ownTextTypes returns those of a capture's source, or else those that SQL has declared.
+func (s *Feeds) ownTextTypes(chain []link, table string) texttype.Columns {
+	if captured := fedColumns(chain, table).TextTypes; len(captured) > 0 {
+		return captured
+	}
+	t, err := s.catalog.Table(table)
+	if err != nil {
+		return nil
+	}
+	return texttype.DeclaredIn(t.Newest().Schema)
+}
+
 // textTypeOf returns that of the nearest origin that has one.
-func textTypeOf(chain []link, column Origin) (texttype.Type, bool) {
+func (s *Feeds) textTypeOf(chain []link, column Origin) (texttype.Type, bool) {
 	reached := []Origin{column}
 	for i := 0; i < len(reached); i++ {
 		columns := fedColumns(chain, reached[i].Table)
-		if found, exists := columns.TextTypes[reached[i].Column]; exists {
+		if found, exists := s.ownTextTypes(chain, reached[i].Table)[reached[i].Column]; exists {
 			return found, true
 		}
 		for _, origin := range columns.Origins[reached[i].Column] {

@@ -32,6 +32,8 @@ type TableVersion struct {
 	// At has the offsets at which a read returns those rows.
 	At []protocol.BucketOffset `json:"at"`
 
+	// contents is like Version, but stays the same when a bucket is opened, moved or repaired.
+	contents  string
 	mostRows  int64
 	needsLake bool // some rows have left the log
 	// isApplying means that a read without At may still return older rows.
@@ -67,13 +69,15 @@ func (s *Plans) versionOf(ctx context.Context, t *protocol.Table, at []protocol.
 	}
 	v := &TableVersion{}
 	identity := fmt.Appendln(nil, t.ID, t.CreatedMs, len(t.Schemas), stored.Revision())
+	var epochs []byte
 	for i, state := range states {
 		if !loads.isWhole(state.LastCommit) && tablecatalog.HasLocks(view) {
 			return nil
 		}
 		bucket := t.Buckets[i].Bucket
 		v.At = append(v.At, protocol.BucketOffset{Bucket: bucket, Offset: state.HighWatermark})
-		identity = fmt.Appendln(identity, bucketID(bucket), state.LeaderEpoch, state.LogStart, state.HighWatermark)
+		identity = fmt.Appendln(identity, bucketID(bucket), state.LogStart, state.HighWatermark)
+		epochs = fmt.Appendln(epochs, state.LeaderEpoch)
 		if stored.Keyed() {
 			v.mostRows += s.tablets.MostRows(bucketID(bucket), state.HighWatermark)
 			v.isApplying = v.isApplying || state.Unapplied > 0
@@ -87,7 +91,7 @@ func (s *Plans) versionOf(ctx context.Context, t *protocol.Table, at []protocol.
 		v.mostRows += state.HighWatermark - state.LogStart
 	}
 	if v.needsLake {
-		identity = fmt.Appendln(identity, view.Index())
+		epochs = fmt.Appendln(epochs, view.Index())
 	}
 	if len(at) > 0 {
 		v.At = at
@@ -95,8 +99,38 @@ func (s *Plans) versionOf(ctx context.Context, t *protocol.Table, at []protocol.
 	for _, each := range v.At {
 		identity = fmt.Appendln(identity, bucketID(each.Bucket), each.Offset, each.DeletesTo)
 	}
-	v.Version = fmt.Sprintf("%x", sha256.Sum256(identity))
+	v.contents = string(identity)
+	v.Version = fmt.Sprintf("%x", sha256.Sum256(append(identity, epochs...)))
 	return v
+}
+
+// Version identifies the columns and rows of the table that SQL reads under a full name, or the query of a plain view. It never recurs.
+// It returns "" for a topic, a table of many buckets, and whenever the version cannot be known or the caller may not read the table.
+func (s *Plans) Version(ctx context.Context, name string) string {
+	if !s.access.catchUp(ctx) {
+		return ""
+	}
+	if view := s.catalog.PlainViews()[name]; view != nil && s.access.May(ctx, auth.Describe, name) {
+		return fmt.Sprint(view.Hash, view.Version)
+	}
+	if tablecatalog.IsTopic(name) || s.access.awaitLoadsToRead(ctx, name) != nil {
+		return ""
+	}
+	t, omitted, err := s.listing.describeNewest(name, maxVersionBuckets)
+	if err != nil || omitted > 0 {
+		return ""
+	}
+	captured, err := s.CaptureOffsets(warning.Ignore(ctx), flightrpc.OnTables{Names: []string{name}})
+	if err != nil {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	v := s.versionOf(ctx, t, captured.Tables[t.Name])
+	if v == nil || v.isApplying {
+		return ""
+	}
+	return v.contents
 }
 
 func hasAllBuckets(described *protocol.Table, t *meta.Table) bool {

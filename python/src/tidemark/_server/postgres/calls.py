@@ -38,7 +38,7 @@ def match_patterns(tree: Tree, session: Session) -> None:
             if given is None:
                 raise unsupported("the flags of regexp_matches must be a constant")
             _with_constant(tree, node, "regexp_matches", operands[1], partial(functions.first_match, flags=given))
-        elif node.function == "regexp_matches" and session.corrects_calls:
+        elif node.function == "regexp_matches" and session.corrects_calls and not tree.filtered_by(node):  # PostgreSQL allows none there
             session.notices.add("regexp_matches gives a boolean here, and rows of arrays in PostgreSQL; use ~ or regexp_extract")
 
 

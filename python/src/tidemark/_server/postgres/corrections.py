@@ -24,6 +24,11 @@ def mark_written(tree: Tree, session: Session) -> None:
             node[_WRITTEN] = True
 
 
+def keep_written(node: Node) -> None:
+    """Is for a replacement that stands for the same operation."""
+    node[_WRITTEN] = True
+
+
 def is_written(node: Node) -> bool:
     return _WRITTEN in node
 
@@ -62,6 +67,7 @@ class Call:
         replace_once(self.tree, self.operands[at], template, self.operands[at])
 
     def warn(self, difference: str) -> None:
+        """The statement is then refused, unless it is the query of a stored view."""
         self.session.notices.add(difference)
 
 

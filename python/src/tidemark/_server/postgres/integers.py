@@ -1,9 +1,12 @@
 """The pass for the division of integers, and for the functions whose result is an integer in only one of the two systems."""
 
+import re
+
 from ..._lineage import Lineage
 from ..._node import Node
-from ..._tree import TEXT, UNTYPED, Tree
+from ..._tree import TEXT, UNTYPED, Tree, is_untyped, sql_of
 from ..formulas import Formula
+from .corrections import is_written, keep_written
 from .numbers import DECIMAL, INTEGERS, SMALL_INTEGERS, WHOLE_NUMBERS
 from .session import Session
 
@@ -31,6 +34,23 @@ def divide_integers(tree: Tree, session: Session) -> None:
 
         if any(all(map(is_integer, node.arguments)) for node in divisions):
             session.follows(_DIFFERENCE)
+
+
+def refuse_zero_divisors(tree: Tree, session: Session) -> None:
+    """DuckDB would give infinity or NaN for floats and decimals, and version 1 a null for integers."""
+    for node in tree.calls("/", "//", "%", "mod") if session.is_strict and session.can_change else ():
+        if is_written(node) and len(node.arguments) == 2 and _may_be_zero(node.arguments[1]):
+            dividend, divisor = node.arguments
+            tree.replace(divisor, "CASE WHEN $2 = 0 AND $1 IS NOT NULL THEN error('division by zero') ELSE $2 END", dividend, divisor)
+
+
+def _may_be_zero(value: Node) -> bool:
+    """A parameter does not count, since the statement is translated again with its value."""
+    while value.kind == "CAST":
+        value = value.child
+    if value.kind == "CONSTANT" and not is_untyped(value):
+        return not re.search("[1-9]", sql_of(value))
+    return not is_untyped(value) and not (value.function == "nullif" and value.arguments[-1].integer == "0")
 
 
 def _divisions(tree: Tree) -> list[Node]:
@@ -164,4 +184,5 @@ class _Retyping:
                 if one.kind == "PARAMETER" and type_of(other) in INTEGERS:  # DuckDB would not infer that
                     tree.replace(one, "CAST($1 AS BIGINT)", one)
             tree.replace(node, "$1 // $2", left, right)
+            keep_written(node)
         return bool(found)

@@ -11,7 +11,7 @@ from .arrays import print_arrays, unnest_together
 from .calls import bin_times, expand_series, match_patterns, subtract_instants, supply_functions
 from .corrections import mark_written
 from .dialect import resolve_catalog
-from .integers import divide_integers
+from .integers import divide_integers, refuse_zero_divisors
 from .jsonb import contain_json, index_scalars, read_json
 from .literals import read_arrays_and_bytes, type_constants
 from .names import name_columns
@@ -22,6 +22,7 @@ from .quotients import round_quotients, store_quotients, warn_of_retyped_columns
 from .rows import compare_rows
 from .rules import correct_calls, correct_typed_calls
 from .session import Session
+from .texttypes import compare_text_types
 
 Pass = Callable[[Tree, Session], None]
 
@@ -62,7 +63,9 @@ _NEEDS: dict[Pass, list[Pass]] = {
     type_constants: [store_quotients],  # which decides the scale beside a constant
     correct_typed_calls: [type_constants],  # by now, the numbers have their final types
     subtract_instants: [correct_typed_calls],  # which makes instants of some dates
-    place_nulls: [subtract_instants],  # it is the last, because the session keeps some of the nodes
+    compare_text_types: [subtract_instants],
+    refuse_zero_divisors: [compare_text_types],  # which puts operands in two places
+    place_nulls: [refuse_zero_divisors],  # it is the last, because the session keeps some of the nodes
 }
 _ORDER = list(TopologicalSorter(_NEEDS).static_order())
 

@@ -31,7 +31,7 @@ from .origins import origins
 from .parameters import Parameters, number_of
 from .placeholders import widened
 from .rewrite import rewrite
-from .session import CORRECTS_CALLS, SETTING, Session, notice_of
+from .session import CORRECTS_CALLS, IS_STRICT, SETTING, Session, notice_of, refusal
 from .tokens import respelled, with_values
 
 _VARIABLES = {"cut_nanoseconds": False, "whole_transactions": True}  # which the engine reads, with their defaults
@@ -64,8 +64,9 @@ class PostgresQuery(Query):
         self._counting_text = ""
         self._placeholders: dict[str, bool] | None = None  # unless the statement creates a table with the setting
         self._null_searches: list[str] = []
+        self._declared: list[dict[str, str]] = []
         is_described = not all("text" in each for each in self._parameters)
-        change = engine.find_change(Statement(self._written), {}, types_parameters=is_described)
+        change = engine.find_change(Statement(self._written), {}, types_parameters=is_described, rounds=self._settings[SETTING] == "on")
         if change:
             self._written = change.text
         super().__init__(engine, self._rewritten({}), change)
@@ -104,11 +105,15 @@ class PostgresQuery(Query):
     def run_write(self, values: pa.Table | None) -> tuple[Document, Rows]:
         sent = target_of(Statement(self._as_sent))
         if sent is None or sent.command not in (CREATE_VIEW, CREATE_PLAIN_VIEW):
-            return super().run_write(values)
+            request, (schema, batches) = super().run_write(values)
+            if len(self._declared) == len(schema):
+                pairs = zip(schema, self._declared, strict=True)
+                schema = pa.schema(field.with_metadata((field.metadata or {}) | more) if more else field for field, more in pairs)
+            return request, (schema, batches)
         written = with_column_names(sent.rest, sent.path[-1], sent.columns)
         dialect: Document | None = {SETTING: self._settings[SETTING] == "on", "search_path": self._objects.catalog.path}
         if dialect and dialect[SETTING]:
-            dialect[CORRECTS_CALLS] = True
+            dialect |= {CORRECTS_CALLS: True, IS_STRICT: True}
         if self._parameters:  # the text lacks their values, so it cannot be translated again
             dialect = None
         if isinstance(self.write, PlainViewWrite):
@@ -167,11 +172,14 @@ class PostgresQuery(Query):
         self._arrays |= session.arrays
         self._decimals |= session.decimals
         self._column_names = session.column_names
+        self._declared = session.declared
         self._placeholders = session.placeholders if session.creates_table and session.follows_postgres else None
         if not self._objects.has_tables:  # tools write those statements, and their users could do nothing about a notice
+            if session.follows_postgres and session.notices:
+                raise refusal(session.notices)
             self._counting_text = session.counting_text
             self._null_searches = session.null_searches
-            for notice in sorted(session.notices):
+            for notice in sorted(session.notices | session.remarks):
                 warn(notice)
         return text
 

@@ -46,7 +46,7 @@ def round_quotients(tree: Tree, session: Session) -> None:
 def store_quotients(tree: Tree, session: Session) -> None:
     if session.stores_result and tree.calls(*QUOTIENTS, *OF_FLOATS, *_STATISTICS):
         for name in _Roundings(tree, session).store():
-            session.notices.add(_STORED.format(f'column "{name}"' if name else "a column"))
+            session.remarks.add(_STORED.format(f'column "{name}"' if name else "a column"))
 
 
 def warn_of_retyped_columns(tree: Tree, session: Session) -> None:
@@ -80,7 +80,7 @@ def warn_of_stored_quotients(tree: Tree, session: Session) -> None:
         if stored.column in session.described()[stored.table].quotient_columns:
             session.notices.add(
                 f'column "{stored.column}" of {stored.table} is a quotient or average that is stored as a float, so it may be rounded '
-                "the other way than in PostgreSQL; round it in the view that divides"
+                "the other way than in PostgreSQL; round it in the view that divides, or cast it to float8"
             )
 
 
@@ -102,8 +102,8 @@ class _Roundings:
     def apply(self) -> None:
         if self._session.stores_result:
             self.store()
-        if self._tree.calls("/") and self._compares_quotient():
-            self._session.notices.add(_COMPARED)
+        for node in self._tree.nodes if self._tree.calls("/") else ():
+            self._compare(node)
         for node in self._tree.nodes:
             self._round(node)
 
@@ -156,19 +156,27 @@ class _Roundings:
             self._round(inner)
         return Formula(value, lineage, self._bare_casts)
 
-    def _compares_quotient(self) -> bool:
+    def _compare(self, comparison: Node) -> None:
         """An average alone does not count: it is the nearest float, so it equals the float of an equal decimal."""
-        values = {id(value): value for node in self._tree.nodes for value, _, _ in node.comparisons() if value.kind != "CONSTANT"}
+        values = {id(value): value for value, _, _ in comparison.comparisons() if value.kind != "CONSTANT"}
         if not values:
-            return False
+            return
         lineage = self._session.lineage(self._tree)
-        for value in values.values():
-            formula = Formula(value, lineage, self._bare_casts)
-            divides = any(node.function == "/" for node in formula.quotients)
-            exact = self._measure(formula) if divides else None
-            if exact and exact.divisions:
-                return True
-        return False
+        formulas = [Formula(value, lineage, self._bare_casts) for value in values.values()]
+        if not any(node.function == "/" for formula in formulas for node in formula.quotients):
+            return
+        if self._session.is_strict:
+            formulas = list(map(self._formula, values.values()))
+        measured = [(each, exact) for each in formulas if each.quotients and (exact := self._measure(each)) and exact.divisions]
+        if not any(node.function == "/" for formula, _ in measured for node in formula.quotients):
+            return
+        if not self._session.is_strict or any(exact.needs_floats or exact.divisions > 1 for _, exact in measured):
+            self._session.notices.add(_COMPARED)
+            return
+        for node in (node for formula, _ in measured for node in formula.quotients):
+            for each in self._tree.copies(node):
+                self._divide(each)
+        self._tree.find_nodes()
 
     def _round(self, rounding: Node) -> None:
         value = _rounded(rounding, self._bare_casts)

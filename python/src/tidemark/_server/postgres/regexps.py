@@ -11,11 +11,11 @@ from ..._syntax import evaluate
 from .corrections import Call
 from .functions import REGEXP_PART
 
-_NOT_CONSTANT = "a regular expression, replacement or flag that is no constant has the meaning that RE2 gives it"
-_FLAGS = "of the flags of a regular expression, only c, g, i and s have PostgreSQL's meaning"
+_NOT_CONSTANT = "a regular expression, replacement or flag that is no constant has the meaning that RE2 gives it; use a constant or a parameter"
+_FLAGS = "of the flags of a regular expression, only c, g, i and s have PostgreSQL's meaning; use those"
 _ALTERNATIVES = "of the alternatives in a regular expression the first one counts here, and the longest in PostgreSQL; put that first"
 _EMPTY = "a regular expression that matches the empty text is found in other places than in PostgreSQL; write + for *"
-_BOUNDARY = r"\b and \B in a regular expression concern the ends of words here, and are characters in PostgreSQL"
+_BOUNDARY = r"\b and \B in a regular expression concern the ends of words here, and are characters in PostgreSQL; write (^|\W) or (\W|$)"
 
 # RE2's classes have only ASCII.
 _CLASSES = {r"\w": r"\pL\pN_", "[:alnum:]": r"\pL\pN", "[:alpha:]": r"\pL", "[:lower:]": r"\p{Ll}", "[:upper:]": r"\p{Lu}"}

@@ -51,7 +51,8 @@ def rewrite(text: str, session: Session) -> str:
             inner = _subqueries(statement) if is_pivot else {}
             if is_delete or needs_objects(statement.replaced(dict.fromkeys(inner, ""))):
                 raise unsupported(f"the statement {reason}, so it cannot be given PostgreSQL's meaning")
-            session.notices.add(f"the statement {reason}, so LIKE, numeric and all else may have DuckDB's meaning in it")
+            advice = "list its values after IN" if is_pivot else "move a part of it into a view"
+            session.notices.add(f"the statement {reason}, so LIKE, numeric and all else may have DuckDB's meaning in it; {advice}")
             if inner:
                 session.may_count_nulls = False
                 texts = {at: each and rewrite(each, session) for at, each in inner.items()}
@@ -70,7 +71,7 @@ def rewrite(text: str, session: Session) -> str:
     run_passes(tree, session)
     if tree.lacks_types:
         session.notices.add(
-            "the types in this statement are not known, so its numbers and times may have DuckDB's meaning"
+            "the types in this statement are not known, so its numbers and times may have DuckDB's meaning; move a part of it into a view"
         )
     if tree.is_changed:
         text = _text_of(tree, head, is_delete)

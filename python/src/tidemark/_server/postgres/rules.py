@@ -1,4 +1,4 @@
-"""The passes that correct single functions, operators and casts, or warn of them.
+"""The passes that correct single functions, operators and casts, or refuse them.
 
 A rule leaves a call alone if its constants rule the difference out, so that most queries stay as they are.
 """
@@ -22,7 +22,7 @@ from .numbers import DECIMAL, SMALL_INTEGERS, WHOLE_NUMBERS
 from .session import Session
 
 _UNCHANGED = "the functions in this query keep DuckDB's meaning, because it has a join in parentheses; write that as a subquery"
-_FROM_THE_END = "a negative position counts from the end here, and lies before the start in PostgreSQL"
+_FROM_THE_END = "a negative position counts from the end here, and lies before the start in PostgreSQL; use right, or count from the length"
 _JSON_COMPARED = "JSON is compared as text here, and by its values in PostgreSQL; read its fields with ->>"
 _PLAIN_JSON = r'"[A-Za-z0-9_ -]*"|true|false|null'  # which has only one spelling
 
@@ -53,7 +53,7 @@ def _substring(call: Call) -> None:
 
 def _overlay(call: Call) -> None:
     if len(call.operands) == 4 and (call.is_variable(3) or (whole_number(call.operands[3]) or 0) < 0):
-        call.warn("overlay treats a negative length otherwise than PostgreSQL")
+        call.warn("overlay treats a negative length otherwise than PostgreSQL; join two calls of substr")
 
 
 def _split_part(call: Call) -> None:
@@ -87,7 +87,7 @@ def _sized_cast(call: Call) -> None:
     elif name in ("char", "character") or (name == "bpchar" and size):
         call.warn("a cast to char(n) neither cuts nor pads a text here; use rpad")
     elif name == "timestamp" and size in ("1", "2", "4", "5"):
-        call.warn("a timestamp has 0, 3 or 6 decimals here, so a cast to another precision keeps more than in PostgreSQL")
+        call.warn("a timestamp has 0, 3 or 6 decimals here, so a cast to another precision keeps more than in PostgreSQL; use one of those")
 
 
 def _concatenate(call: Call) -> None:
@@ -147,7 +147,7 @@ def _contain(call: Call) -> None:
 
 def _array(call: Call) -> None:
     if any(kind.endswith("]") for kind in call.types):
-        call.warn("an array of arrays is a list of lists here, and has two dimensions in PostgreSQL")
+        call.warn("an array of arrays is a list of lists here, and has two dimensions in PostgreSQL; join the arrays with ||")
 
 
 # JSON.
@@ -269,7 +269,7 @@ def _sha256(call: Call) -> None:
 
 def _ntile(call: Call) -> None:
     if call.operands[0].kind == "COLUMN_REF":
-        call.warn("ntile reads its argument in each row here, and only in the first in PostgreSQL")
+        call.warn("ntile reads its argument in each row here, and only in the first in PostgreSQL; give it a constant")
 
 
 def _percentile(call: Call) -> None:
@@ -329,7 +329,7 @@ _RULES = _by_name(
         "quantile_cont quantile_disc": _percentile,
         "ntile": _ntile,
         "atanh": _replacement("if($1 = -1, CAST('-Infinity' AS DOUBLE), atanh($1))", 1),  # DuckDB 1 loses the sign
-        "pg_typeof": _warning("pg_typeof gives DuckDB's type"),
+        "pg_typeof": _warning("pg_typeof gives DuckDB's type; use typeof"),
     }
 )
 _TYPED_RULES = _by_name(
@@ -362,14 +362,24 @@ def correct_calls(tree: Tree, session: Session) -> None:
     if not session.corrects_calls:
         return
     calls = [call for call in written_calls(tree, session) if call.name in _RULES]
-    if any(times.is_misread(node.text or "") for node in tree.nodes):
-        session.notices.add(times.MISREAD_TIME)
+    if any(times.is_misread(node.text or "") and not _stays_text(tree, session, node) for node in tree.nodes):
+        session.notices.add(f"{times.MISREAD_TIME}; if it is no time, cast it to text")
     if any(re.match(r"(?is)e'(\\.|[^\\])*?\\u", token.text) and not token.is_name for token in tree.statement.tokens if "\\" in token.text):
         session.notices.add(r"\u in a text is no escape here; write the character itself, or use chr")
     if not session.can_change and any(call.name != "::" for call in calls):
         session.notices.add(_UNCHANGED)
     for call in calls if session.can_change else ():
         _RULES[call.name](call)
+
+
+def _stays_text(tree: Tree, session: Session, constant: Node) -> bool:
+    """Reports whether a constant in quotes is sure not to be read as a time."""
+    parent = tree.parent(constant)
+    if parent.kind == "CAST":
+        return "".join(type_of_cast(parent)) in ("VARCHAR", "TEXT")
+    peers = session.lineage(tree).origins(other for value, _, other in parent.comparisons() if value is constant)
+    kinds = [session.described()[each.table].schema.field(each.column).type if isinstance(each, Stored) else None for each in peers]
+    return "~~" in parent.function or parent.function == "||" or (bool(kinds) and all(each == pa.string() for each in kinds))
 
 
 def correct_typed_calls(tree: Tree, session: Session) -> None:

@@ -1,11 +1,12 @@
 """What the passes know of a statement and its session, and what they find."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
 import duckdb
 
 from ..._connection import Description
+from ..._errors import InvalidError
 from ..._lineage import Lineage
 from ..._node import Node
 from ..._statement import Statement
@@ -14,11 +15,17 @@ from .objects import Objects
 from .parameters import Parameters
 
 SETTING = "postgres_semantics"
-CORRECTS_CALLS = "corrects_calls"  # in the dialect of a view
+# These are in the dialect of a view, the first since release 0.10.0 and the second since 0.11.0.
+CORRECTS_CALLS = "corrects_calls"
+IS_STRICT = "strict"
 
 
 def notice_of(difference: str) -> str:
     return f"{difference}. For PostgreSQL's meaning, SET {SETTING} = on"
+
+
+def refusal(differences: Iterable[str]) -> InvalidError:
+    return InvalidError(f"Not implemented Error: {'. Also, '.join(sorted(differences))}. For DuckDB's meaning, SET {SETTING} = off")
 
 
 @dataclass
@@ -37,14 +44,17 @@ class Session:
     stores_result: bool = False  # so a later statement reads its columns, and depends on their types
     keeps_result_types: bool = False  # even then, as releases before 0.9.0 did
     keeps_calls: bool = False  # functions and operators have DuckDB's meaning, as in the views of releases before 0.10.0
+    keeps_comparisons: bool = False  # of quotients and of types that are stored as text, as in the views of releases before 0.11.0
     can_change: bool = True  # DuckDB 1 cannot write every join again; the passes that correct only rare cases then do nothing
-    notices: set[str] = field(default_factory=set)
+    notices: set[str] = field(default_factory=set)  # of results that may differ from PostgreSQL's, which the setting refuses
+    remarks: set[str] = field(default_factory=set)  # of those that differ only in a float's last digits
     arrays: set[str] = field(default_factory=set)  # the parameters in ANY or ALL, which now stand for one element
     decimals: set[str] = field(default_factory=set)  # the parameters of exact quotients, for which DuckDB would infer text
     column_names: list[str] = field(default_factory=list)  # of its result, for `names.renamed`
     arrows: set[int] = field(default_factory=set)  # the ids of the nodes for JSON's ->, which look like lambdas
     supplied: list[tuple[str, list[Node]]] = field(default_factory=list)  # the names and operands of the calls that became expressions
     placeholders: dict[str, bool] = field(default_factory=dict)  # a new table's columns of constants, and whether those are all null
+    declared: list[dict[str, str]] = field(default_factory=list)  # the metadata of each column of a new table, unless it is empty
     # These are for the orders that would place a null otherwise than PostgreSQL.
     open_orders: list[Node] = field(default_factory=list)
     may_count_nulls: bool = True  # not in a part of a statement
@@ -55,6 +65,10 @@ class Session:
     def corrects_calls(self) -> bool:
         """Tools write the queries of the catalog, which need none of that."""
         return self.follows_postgres and not self.keeps_calls and not self.objects.has_tables
+
+    @property
+    def is_strict(self) -> bool:
+        return self.corrects_calls and not self.keeps_comparisons
 
     def lineage(self, tree: Tree) -> Lineage:
         columns = {name: table.schema.names for name, table in self.described().items()}

@@ -5,8 +5,8 @@ import re
 from ..._pushdown import quote_text
 from .corrections import Call
 
-_VARIABLE_UNIT = "with a unit that is no constant, seconds lose their fraction and centuries begin a year earlier than in PostgreSQL"
-_CENTURY = "date_trunc begins a century or millennium in 2000 here, and in 2001 in PostgreSQL"
+_VARIABLE_UNIT = "with a unit that is no constant, seconds lose their fraction and centuries begin a year earlier than in PostgreSQL; choose with CASE"
+_CENTURY = "date_trunc begins a century or millennium in 2000 here, and in 2001 in PostgreSQL; use extract and make_date"
 _FRACTIONS = dict.fromkeys(["s", "sec", "secs", "second", "seconds"], "0.000001")
 _FRACTIONS |= dict.fromkeys(["ms", "msec", "msecs", "mseconds", "millisecond", "milliseconds"], "0.001")
 

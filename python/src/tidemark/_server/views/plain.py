@@ -110,7 +110,10 @@ def translated(view: PlainView, sources: Sources) -> PlainView:
                 query = with_fixed_star(with_present_columns(query, sources), names)
             types = list(own.columns(query).values())
             schema, _ = rows_of(own.session.cursor.sql(query).limit(0))
-            tables = {name: Table(each.schema, [], quotients=each.quotient_columns, retyped=each.retyped_columns) for name, each in sources.items()}
+            tables = {
+                name: Table(each.schema, [], text_types=each.text_types, quotients=each.quotient_columns, retyped=each.retyped_columns)
+                for name, each in sources.items()
+            }
             described = describe_columns(lineage_of(own.session, Statement(query), tables), tables, schema.names, types)
     except duckdb.Error as error:
         raise misfit(view.name, error) from None

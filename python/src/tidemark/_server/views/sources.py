@@ -11,6 +11,8 @@ from ..._errors import InvalidError
 from ..._lineage import Lineage, Source, Stored
 from ..._node import Node
 from ..._sqlhidden import exclude_from_stars, unnamed
+from ..._sqlcollations import collated_origins
+from ..._sqltexttypes import text_types
 from ..._statement import Statement
 from ..._syntax import parse
 from ..._tree import Tree
@@ -103,17 +105,19 @@ def _select_from(tree: Tree, item: Node, name: str, columns: str) -> None:
 def describe_columns(lineage: Lineage, tables: Mapping[str, Table], names: list[str], types: list[str]) -> Document:
     """Returns the server's lineage of a result.
 
-    It has the stored columns that its text columns repeat, the floats that are quotients, and the numbers made of retyped columns.
+    It has the stored columns that its text columns repeat or have their collation from, the floats that are quotients, and the numbers made of retyped columns.
     """
     outputs = lineage.outputs(lineage.tree.query)
     origins = {}
     quotients = []
     retyped = []
+    declared = text_types({name: table.text_types for name, table in tables.items()})
     has_retyped = any(table.retyped for table in tables.values())
     for at, (name, kind) in enumerate(zip(names, types, strict=True)):
         own = outputs[at : at + 1] if len(outputs) == len(names) else [each for each in outputs if each.name == name.lower()]
         sources = [each for output in own for each in output.sources]
         stored = [each for each in lineage.origins(sources) if isinstance(each, Stored)]
+        stored = stored or collated_origins(lineage, declared, sources)
         if stored and kind.startswith("VARCHAR"):
             origins[name] = list(map(asdict, dict.fromkeys(stored)))
         if kind == "DOUBLE" and any(_is_quotient(lineage, tables, each) for each in sources):

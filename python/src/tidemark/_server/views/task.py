@@ -20,7 +20,7 @@ from ..._sqltables import full_name
 from ..._sqltypes import cut_nanoseconds, readable
 from ..._syntax import tokenize
 from ..._warnings import warn
-from ..postgres.session import CORRECTS_CALLS
+from ..postgres.session import CORRECTS_CALLS, IS_STRICT
 from .inherit import former_columns
 from .plain import current_views
 from .plan import Planner, Program, review
@@ -100,8 +100,9 @@ def _plan(session: Session, database: Database, opened: _Opener, task: Document)
     plan |= {"query": meaning.translation.query, "dialect": meaning.translation.dialect, "lineage": meaning.completed(plan["lineage"])}
     if inherited:
         renamed = former_columns(_program(task["program"]), Program.of(plan["program"]))
-        if renamed is None and CORRECTS_CALLS in (task.get("dialect") or {}):  # a deployment after an upgrade must go on working
-            dialect = {name: value for name, value in task["dialect"].items() if name != CORRECTS_CALLS}
+        newest = next((name for name in (IS_STRICT, CORRECTS_CALLS) if name in (task.get("dialect") or {})), None)
+        if renamed is None and newest:  # a deployment after an upgrade must go on working
+            dialect = {name: value for name, value in task["dialect"].items() if name != newest}
             earlier = _plan(session, database, opened, task | {"dialect": dialect})
             if not earlier[0]["unlike_former"]:
                 warn(_KEEPS_CALLS)

@@ -8,12 +8,12 @@ cached translation. A view's dialect has the author's part of what it depends on
     {"postgres_semantics", "search_path", ...}  a client of PostgreSQL has written it; "notices" has those that the author got
 
 Without "corrects_calls", a release before 0.10.0 has stored the view. Its functions keep DuckDB's meaning, so that its rows still
-fit its query.
+fit its query. Without "strict", one before 0.11.0 has, and the same holds for its comparisons and its divisions by zero.
 """
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import product
@@ -37,7 +37,7 @@ from ..postgres.numbers import INTEGERS
 from ..postgres.objects import Objects
 from ..postgres.parameters import Parameters
 from ..postgres.rewrite import rewrite
-from ..postgres.session import CORRECTS_CALLS, SETTING
+from ..postgres.session import CORRECTS_CALLS, IS_STRICT, SETTING
 from ..postgres.session import Session as Rewriting
 from ..postgres.tokens import respelled
 from .sql import Session
@@ -71,7 +71,7 @@ class Translator:
             return self._check_earlier(written, stored, is_utc)
         if not dialect:
             return Translation(stored, dialect)
-        query, notices = self._translate(written, dialect[SETTING], dialect["search_path"], is_utc, True, CORRECTS_CALLS in dialect)
+        query, notices = self._translate(written, dialect[SETTING], dialect["search_path"], is_utc, True, dialect.keys())
         known = dialect.get("notices", notices)
         caveats = [f"has followed a change of its sources, so that {notice}" for notice in notices if notice not in known]
         return Translation(stored if is_equivalent(query, stored) else query, dialect | {"notices": known}, caveats)
@@ -81,7 +81,7 @@ class Translator:
         path = sorted({name.partition(".")[0] for name in self._sources})
 
         def translate(follows_postgres: bool, in_utc: bool, stores_result: bool = False) -> str:
-            return self._translate(written, follows_postgres, path, in_utc, stores_result, corrects_calls=False)[0]
+            return self._translate(written, follows_postgres, path, in_utc, stores_result, rules=())[0]
 
         result = Translation(stored, None)
         try:
@@ -102,9 +102,9 @@ class Translator:
         return result
 
     def _translate(
-        self, written: str, follows_postgres: bool, path: list[str], is_utc: bool, stores_result: bool, corrects_calls: bool
+        self, written: str, follows_postgres: bool, path: list[str], is_utc: bool, stores_result: bool, rules: Collection[str]
     ) -> tuple[str, list[str]]:
-        """Returns a query and its notices."""
+        """Returns a query and its notices. rules has the keys of a dialect."""
         cursor = self.session.cursor
         databases = {name.partition(".")[0] for name in self._sources}
         self.session.configure({"search_path": ",".join(f"memory.{quote_name(each)}" for each in path if each in databases)})
@@ -117,13 +117,16 @@ class Translator:
             planner=lambda _: cursor,
             described=lambda: dict(self._sources),
             keeps_result_types=not stores_result,
-            keeps_calls=not corrects_calls,
+            keeps_calls=CORRECTS_CALLS not in rules,
+            keeps_comparisons=IS_STRICT not in rules,
         )
         statement = respelled(Statement(_HEAD + written))
         if any(word == "$" for word in statement.words):
             raise InvalidError("the query of a view has no parameters")
         query = rewrite(statement.text, rewriting).removeprefix(_HEAD.strip()).strip()
-        return query, sorted(rewriting.notices)
+        if IS_STRICT in rules and rewriting.notices:  # its author got none
+            raise InvalidError(f"with the types that the view's sources have now, {min(rewriting.notices)}. Replace the view")
+        return query, sorted(rewriting.notices | rewriting.remarks)
 
     def columns(self, query: str) -> dict[str, str]:
         """Returns DuckDB's type of each column of a query."""

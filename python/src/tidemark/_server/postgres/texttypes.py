@@ -1,0 +1,116 @@
+"""The pass for the text columns that have another type or a collation in PostgreSQL."""
+
+import re
+from collections.abc import Iterable, Mapping
+from functools import cache
+
+from ..._lineage import Lineage, Source, Stored
+from ..._node import Node
+from ..._pushdown import quote_name, quote_text
+from ..._sqlcollations import CollatedKey, collated_origins
+from ..._sqltexttypes import TextComparisons, TextType, range_operands, sorted_values, text_types
+from ..._sqlwarnings import may_read
+from ..._syntax import evaluate
+from ..._tree import Tree, constant_text, sql_of, type_of_cast
+from .session import Session
+
+# These take text, to which PostgreSQL converts a char(n) without its padding.
+_OF_TEXT = re.compile(
+    r"\|\||(char_|character_)?length|lower|upper|md5|[lr]pad|ltrim|left|right|substr(ing)?|replace|translate|split_part|strpos|position"
+    r"|starts_with|string_agg"
+)
+_LOCALE = re.compile(r"([a-z]{2,3})(?:[-_]([A-Z]{2}))?(\.[-\w]+)?")  # without options
+
+
+def compare_text_types(tree: Tree, session: Session) -> None:
+    """Pads and collates as PostgreSQL does, and notes the comparisons that would still differ."""
+    if not session.is_strict:
+        return
+    types = text_types({name: table.text_types for name, table in session.described().items()})
+    types = {key: kind for key, kind in types.items() if may_read(tree.statement, key.column)}
+    if not types:
+        return
+    if session.creates_table:
+        lineage = session.lineage(tree)
+        session.declared = [_declaration(lineage, types, each.sources) for each in lineage.outputs(tree.query)]
+    if session.can_change:
+        _handle_padding(session.lineage(tree), types)
+        tree.find_nodes()
+    session.notices.update(TextComparisons(session.lineage(tree), types, {}).warnings())
+    if any(each.locale for each in types.values()):
+        _collate(session, session.lineage(tree), types)
+
+
+def _declaration(lineage: Lineage, types: Mapping[Stored, TextType], sources: list[Source]) -> dict[str, str]:
+    """Returns the metadata by which a new table's column keeps the type of its values. Package arrowcast of the server reads it."""
+    origins = lineage.origins(sources)
+    kinds = [types.get(each) if isinstance(each, Stored) else None for each in origins if isinstance(each, Stored) or each.kind != "CONSTANT"]
+    first = kinds[0] if kinds else None
+    if first is None or not all(each and each.name == first.name for each in kinds):
+        first = next((types[each] for each in collated_origins(lineage, types, sources)), None)
+    if first is None:
+        return {}
+    if first.padded and any(isinstance(each, Node) and each.text is not None for each in origins):  # which may be longer
+        return {"tidemark.sql_type": "bpchar"}
+    return {"tidemark.sql_type": first.name} | ({"tidemark.collation": first.locale} if first.locale else {})
+
+
+def _handle_padding(lineage: Lineage, types: Mapping[Stored, TextType]) -> None:
+    def width(value: Node) -> int:
+        """Returns the n of a char(n), and 0 for any other value."""
+        names = {types[each].name if each in types else "" for each in lineage.origins([value]) if isinstance(each, Stored)}
+        found = re.fullmatch(r"char\((\d+)\)", names.pop()) if len(names) == 1 else None
+        return int(found[1]) if found else 0
+
+    changes: dict[int, tuple[Node, str]] = {}
+    for node in lineage.tree.nodes if any(each.padded for each in types.values()) else ():
+        for value, _, other in node.comparisons():
+            text = constant_text(other)
+            if text is not None and (size := width(value)) and len(text) != size:
+                changes[id(other)] = other, quote_text(text.rstrip(" ").ljust(size))
+        is_cast = node.kind == "CAST" and "".join(type_of_cast(node)) in ("VARCHAR", "TEXT")
+        operands = [node.child] if is_cast else node.arguments if _OF_TEXT.fullmatch(node.function) else []
+        changes |= {id(each): (each, "rtrim($1, ' ')") for each in operands if width(each)}
+    for node, template in changes.values():
+        lineage.tree.replace(node, template, node)
+
+
+def _collate(session: Session, lineage: Lineage, types: Mapping[Stored, TextType]) -> None:
+    changes: dict[int, tuple[Node, str]] = {}
+    for node in lineage.tree.nodes:
+        sources = [*range_operands(lineage, node), *sorted_values(lineage, node)]
+        if not sources or any(isinstance(each, Node) and each.kind == "COLLATE" for each in sources):
+            continue
+        key = CollatedKey(lineage, types, sources, can_check=False)
+        if not key.warning:
+            continue
+        collation = _collation(key.locale)
+        if node.function not in ("", "min", "max"):
+            session.notices.add(f'{node.function} ignores the collation {key.locale} here; compare with CASE, or add COLLATE "C" to accept that')
+            continue
+        if not collation or not session.can_change or node.subquery_type or node.expression.kind == "STAR":
+            session.notices.add(key.warning)
+            continue
+        values = _sorted_by(lineage.tree, node) if "null_order" in node else sources[:1]  # which decides for the others
+        changes |= {id(each): (each, collation) for each in values if isinstance(each, Node)}
+    for node, collation in changes.values():
+        lineage.tree.replace(node, f"$1 COLLATE {quote_name(collation)}", node)
+
+
+def _sorted_by(tree: Tree, order: Node) -> Iterable[Node]:
+    """The order of a DISTINCT aggregate must be one of its arguments."""
+    call = tree.parent(tree.parent(order))
+    arguments = call.arguments if call.get("distinct") else []
+    return [order.expression, *(each for each in arguments if sql_of(each) == sql_of(order.expression))]
+
+
+def _collation(locale: str) -> str:
+    """Returns DuckDB's name for a locale, or nothing if it has none."""
+    parts = _LOCALE.fullmatch(locale.replace("und", "en"))  # English has the root collation
+    names = [f"{parts[1]}_{parts[2]}".lower(), parts[1]] if parts else []
+    return next((name for name in names if name in _collations()), "")
+
+
+@cache
+def _collations() -> set[str]:
+    return {name for (name,) in evaluate("SELECT collname FROM pragma_collations() WHERE collname <> $1", "nfc")}
