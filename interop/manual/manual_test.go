@@ -49,6 +49,7 @@ var pages = map[string]string{
 	"tables/files.md":                   "venv",
 	"tables/filters.md":                 "venv",
 	"tables/flight.md":                  "venv",
+	"tables/go.md":                      "venv",
 	"tables/http.md":                    "venv",
 	"tables/iceberg.md":                 "venv-lake",
 	"tables/ingest-errors.md":           "venv",
