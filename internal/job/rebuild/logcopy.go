@@ -81,7 +81,11 @@ func (c *copier) mergeLogs(ctx context.Context, cursors []*logCursor, write func
 func (l *logCopy) write(ctx context.Context, toRows *transform, c logChunk) error {
 	a := l.copier.attempt
 	var parts []arrow.RecordBatch
-	var origins []origin
+	var count int64
+	for _, batch := range c.batches {
+		count += batch.rows.NumRows()
+	}
+	origins := make([]origin, 0, count)
 	for i, batch := range c.batches {
 		first := origin{from: &c.from[i].bucket, number: batch.offset, commitMs: batch.commitMs}
 		parts = append(parts, batch.rows)

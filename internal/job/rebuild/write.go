@@ -177,7 +177,7 @@ func (a *attempt) route(all numberedRows) (map[routing.Target]numberedRows, erro
 		if g.Positions != nil {
 			group.origins = originsAt(all.origins, g.Positions)
 		}
-		if isHashed {
+		if isHashed || a.staged.Buckets == 1 {
 			routed[g.Target] = group
 			continue
 		}

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"bytes"
 	"encoding/binary"
 	"net/url"
 	"strings"
@@ -118,6 +119,9 @@ type partitioner struct {
 	columns []partitionColumn
 	keys    map[string]string // by cells
 	cells   []byte
+	// lastCells and lastKey are those of the previous row, since rows mostly come in runs of one partition.
+	lastCells []byte
+	lastKey   string
 }
 
 func newPartitioner(rows arrow.RecordBatch, partitionBy []string) *partitioner {
@@ -142,6 +146,14 @@ func (p *partitioner) key(row int) string {
 	for _, column := range p.columns {
 		p.cells = rowcodec.AppendCell(p.cells, column.cell(row))
 	}
+	if !bytes.Equal(p.cells, p.lastCells) {
+		p.lastKey = p.findKey(row)
+		p.cells, p.lastCells = p.lastCells, p.cells
+	}
+	return p.lastKey
+}
+
+func (p *partitioner) findKey(row int) string {
 	if key, ok := p.keys[string(p.cells)]; ok {
 		return key
 	}

@@ -88,6 +88,7 @@ func (r *Router) Route(rows arrow.RecordBatch) ([]Group, error) {
 	var (
 		groups []Group
 		key    []byte
+		g      int // the group of the previous row
 	)
 	keys, partitions, groupOf := rowcodec.NewKeys(rows, o.BucketKey), newPartitioner(rows, o.PartitionBy), map[Target]int{}
 	for row := range int(rows.NumRows()) {
@@ -96,7 +97,10 @@ func (r *Router) Route(rows arrow.RecordBatch) ([]Group, error) {
 			key = keys.Append(key[:0], row)
 			target.Bucket = bucketOf(key, o.Buckets)
 		}
-		g, ok := groupOf[target]
+		ok := row > 0 && groups[g].Target == target
+		if !ok {
+			g, ok = groupOf[target]
+		}
 		if !ok {
 			if len(partitions.keys) > MaxPartitions {
 				return nil, fmt.Errorf("%w: its rows belong to more than %d partitions", arrowbatch.ErrTooLarge, MaxPartitions)
