@@ -41,10 +41,13 @@ def table_ids(project: Any, *names: str) -> list[int]:
 
 @contextmanager
 def reading(query: str) -> Iterator[set[int]]:
-    """Repeats a query, which must never fail, until just after the block. Yields the values that it has given."""
+    """Repeats a query, which must never fail, until just after the block. Yields the values that it has given.
+
+    It asks for stale reads, because a view stops between the runs of two models that rename a column.
+    """
     seen: set[int] = set()
     done = threading.Event()
-    with closing(psycopg2.connect(dbname="tidemark")) as connection, ThreadPoolExecutor() as pool:
+    with closing(psycopg2.connect(dbname="tidemark", options="-c stale_reads=on")) as connection, ThreadPoolExecutor() as pool:
         cursor = connection.cursor()
 
         def read() -> None:
@@ -121,6 +124,29 @@ class TestDeployments:
         assert table_ids(project, *names) == before
         left = project.run_sql("select table_name from information_schema.tables where table_schema = '{schema}'", fetch="all")
         assert [name for (name,) in left if "__dbt" in name or name == "added"] == []
+
+
+class TestExpiredRows:
+    @pytest.fixture(scope="class")
+    def models(self) -> dict[str, str]:
+        return {
+            "clicks.sql": model("table", "select 1 as n"),
+            "kept.sql": "{{ config(materialized='materialized_view', keep_expired=true) }} select sum(n) as n from {{ ref('clicks') }}",
+            "equal.sql": model(LIVE, "select sum(n) as n from {{ ref('clicks') }}"),
+        }
+
+    def test_a_model_keeps_them_only_with_the_setting_and_through_a_full_refresh(self, project: Any) -> None:
+        def keeps(name: str) -> bool:
+            with closing(flight.connect("grpc://" + os.environ["TIDEMARK_FLIGHT"])) as client:
+                [result] = client.do_action(flight.Action("describe_view", json.dumps({"name": f"{project.test_schema}.{name}"}).encode()))
+            return bool(json.loads(result.body.to_pybytes()).get("keep_expired"))
+
+        run_dbt(["run"])
+        assert (keeps("kept"), keeps("equal")) == (True, False)
+        write_file(model(LIVE, "select count(*) as n from {{ ref('clicks') }}"), "models", "kept.sql")
+        for flags in [], ["--full-refresh"]:
+            run_dbt(["run", *flags])
+            assert (keeps("kept"), keeps("equal")) == (True, False)
 
 
 class TestStagedNames:

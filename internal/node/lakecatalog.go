@@ -55,7 +55,7 @@ func (n *listenerStage) openLakeCatalog(ctx context.Context) error {
 
 func (n *listenerStage) serveLakeCatalog(ctx context.Context, tables lakecatalog.Tables) error {
 	c := n.config
-	options := lakecatalog.Options{Tables: tables, StoreURL: c.Store, CountLoad: observe.LakeLoads(n.env.Reg)}
+	options := lakecatalog.Options{Tables: tables, StoreURL: c.Store, CountLoad: observe.LakeLoads(n.env.Reg), Now: c.Now}
 	if n.httpGate == nil {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 func (n *listenerStage) openViews(actions map[string]flightserver.Action) {
 	s := n.views
 	n.runJobs("views", s.Host.Jobs().Reconcile, s.Host.Jobs().Close)
-	const spec = "{name, query, primary_key, buckets, lake, interval_ms}"
+	const spec = "{name, query, primary_key, buckets, lake, interval_ms, keep_expired}"
 	maps.Copy(actions, map[string]flightserver.Action{
 		flightrpc.ActionCreateView:   flightserver.NewAction("Start to keep a table equal to a query: "+spec, s.Create),
 		flightrpc.ActionCheckView:    flightserver.NewAction("Get the plan that create_view would choose: "+spec, s.Check),

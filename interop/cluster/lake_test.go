@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
-	"github.com/tidemark-io/tidemark/internal/listener/lakecatalog"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
@@ -33,18 +32,18 @@ func (r lakeReader) countedLate(n *Node) int {
 	return count
 }
 
-// load requires that a table has all rows that were acknowledged before, or that the node counts the load as late.
+// load requires that a table has all rows that were acknowledged before, or that the node refuses the load and counts it as late.
 func (r lakeReader) load(n *Node, table string) (late bool) {
 	counted := r.countedLate(n)
 	acknowledged := r.tables.Acks()
 	answer, err := http.Get("http://" + n.HTTPAddr() + "/iceberg/v1/namespaces/default/tables/" + table)
 	r.f.must(err)
 	defer func() { _ = answer.Body.Close() }()
-	require.Equal(r.f.t, http.StatusOK, answer.StatusCode)
-	if answer.Header.Get(lakecatalog.LateHeader) != "" {
+	if answer.StatusCode == http.StatusServiceUnavailable {
 		require.Equal(r.f.t, counted+1, r.countedLate(n))
 		return true
 	}
+	require.Equal(r.f.t, http.StatusOK, answer.StatusCode)
 	var loaded struct {
 		Location string `json:"metadata-location"`
 	}
@@ -80,7 +79,7 @@ func (r lakeReader) loadUntilCurrent(nodes ...*Node) {
 	}
 }
 
-func TestALoadHasEveryRowAcknowledgedBeforeItOrIsCountedAsLate(t *testing.T) {
+func TestALoadHasEveryRowAcknowledgedBeforeItOrIsRefused(t *testing.T) {
 	f := prepare(t, Options{Store: true, Args: quickTimeouts}).startAll()
 	f.must(f.AwaitHealthy(f.ctx))
 	store, err := cloud.Open(f.ctx, f.StoreURL, cloud.Options{})

@@ -23,7 +23,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
-	"github.com/tidemark-io/tidemark/internal/listener/lakecatalog"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/objstore/cloud"
@@ -128,7 +127,7 @@ func (m *rebuiltTable) nextShape(random *rand.Rand) []string {
 	return append(flags, "--partition-by="+partitions)
 }
 
-// loadLake returns the status of a load, and the location of the metadata unless the load was late.
+// loadLake returns the status of a load, and the location of the metadata.
 func loadLake(ctx context.Context, n *Node, table string) (code int, location string) {
 	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTPAddr()+"/iceberg/v1/namespaces/default/tables/"+table, nil)
 	answer, err := http.DefaultClient.Do(request)
@@ -139,9 +138,7 @@ func loadLake(ctx context.Context, n *Node, table string) (code int, location st
 	var loaded struct {
 		Location string `json:"metadata-location"`
 	}
-	if answer.Header.Get(lakecatalog.LateHeader) == "" {
-		_ = json.NewDecoder(answer.Body).Decode(&loaded)
-	}
+	_ = json.NewDecoder(answer.Body).Decode(&loaded) // an error has none
 	return answer.StatusCode, loaded.Location
 }
 

@@ -50,6 +50,7 @@ func TestAReleasedDbtAdapterPassesItsOwnTestsAgainstThisServer(t *testing.T) {
 		listener, postgres, err := server.PostgresListener()
 		require.NoError(t, err)
 		s := current.serve(t, t.TempDir(), append(listener, "--sql-python", sqlPython(t))...)
+		postgres = append(postgres, "PGOPTIONS=-c stale_reads=on") // a test reads a view while a deployment has stopped it
 		tests := released.installDbt(t, filepath.Join(released.tree, "dbt-tidemark", "tests"), append(clientEnvironment(s), postgres...))
 		tests.run("pytest", "--quiet", "--disable-warnings", "--show-capture=stdout", "--basetemp", t.TempDir())
 	})

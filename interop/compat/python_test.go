@@ -57,6 +57,14 @@ func correctExpectations(t *testing.T, dir string) {
 	// Another: an INSERT overwrote the row of an existing key.
 	replaceInTest(t, filepath.Join(dir, "test_sql_writes.py"), `["it's", 1]), [(2,)])`, `["it's", 0]), [(2,)])`)
 	replaceInTest(t, filepath.Join(dir, "test_sql_writes.py"), `[(1, "x", "it's"), (2,`, `[(0, None, "it's"), (1, "x", "y"), (2,`)
+	// Others: a view kept rows that its log had lost, and a stopped one gave its old rows. The released package can ask for neither.
+	for _, test := range []string{
+		"history_outlasts_a_wider_type", "history_outlasts_a_new_field", "a_dropped_partition_leaves_the_totals", "totals_outlive_their_rows",
+		"a_paused_view_keeps_the_totals", "a_failing_row_stops_a_chain",
+	} {
+		replaceInTest(t, filepath.Join(dir, "test_views.py"), "def test_"+test, "def former_"+test)
+	}
+	replaceInTest(t, filepath.Join(dir, "test_warnings.py"), "def test_a_view_tells", "def former_a_view_tells")
 	// This one tells from a bucket's size how rows were sent, which holds only for batches below 64 KiB.
 	replaceInTest(t, filepath.Join(dir, "test_write.py"), `["some text" * 20] * 1000`, `["some text" * 20] * 300`)
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
-	"github.com/tidemark-io/tidemark/internal/listener/lakecatalog"
 	"github.com/tidemark-io/tidemark/interop/bench/driver"
 	"github.com/tidemark-io/tidemark/interop/server"
 	"github.com/tidemark-io/tidemark/tableclient"
@@ -70,7 +69,6 @@ func measureLoads(b *testing.B, s *server.Server) {
 		_, err = io.Copy(io.Discard, answer.Body)
 		require.NoError(b, err)
 		require.Equal(b, http.StatusOK, answer.StatusCode)
-		require.Empty(b, answer.Header.Get(lakecatalog.LateHeader))
 	}
 	times := map[string][]time.Duration{}
 	measure := func(name string, run func()) {

@@ -187,7 +187,7 @@ class Tidemark(TidemarkClient):
         self.args = args
         self.start()
         stack.callback(self.kill)
-        self.db = stack.enter_context(tidemark.connect(self.flight))
+        self.db = stack.enter_context(tidemark.connect(self.flight, stale_reads=True))  # tests look at stopped tables
 
     def start(self) -> None:
         listeners = ["--kafka-listen", self.kafka, "--http-listen", self.http, "--flight-listen", self.flight]

@@ -98,7 +98,8 @@ class PlainViewTest(unittest.TestCase):
     def test_totals_of_expired_rows_follow_a_wider_type_or_stop_their_view(self) -> None:
         self.sql("set postgres_semantics = on; create table @.log (a int, b int); insert into @.log values (5, 100)")
         totals = "create or replace materialized view @.totals as select sum(a) as a, sum(b) + 1 as b from @.log"
-        self.sql(f"{totals}; create materialized view @.halves as select sum(a / 2) as a from @.log")
+        self.sql(totals.replace(" as ", " with (keep_expired) as ", 1))
+        self.sql("create materialized view @.halves with (keep_expired) as select sum(a / 2) as a from @.log")
         self.command("table", "trim", "@.log", "--before", "end", "--execute")
         for kind in "int64", "decimal(24, 2)":
             self.command("table", "alter", "@.log", "--widen", f"a {kind}")
@@ -111,7 +112,7 @@ class PlainViewTest(unittest.TestCase):
     def test_deploying_the_same_text_again_loses_no_totals_of_expired_rows(self) -> None:
         self.sql("set postgres_semantics = on; create table @.log (a int); insert into @.log values (5)")
         query = "select sum(a) as a from @.log"
-        self.sql(f"create view @.staged as {query}; create materialized view @.total as select * from @.staged")
+        self.sql(f"create view @.staged as {query}; create materialized view @.total with (keep_expired) as select * from @.staged")
         self.command("table", "trim", "@.log", "--before", "end", "--execute")
         self.command("table", "alter", "@.log", "--widen", "a decimal(12, 2)")
         for statement in f"create or replace view @.staged as {query}", f"create view @.next as {query}; alter table @.staged replace with @.next":
@@ -229,9 +230,9 @@ class PlainViewTest(unittest.TestCase):
             with self.assertRaisesRegex(tidemark.InvalidError, "one SELECT|not read_csv|not among its sources"):
                 self.db.sql(self.named("from @.v"))
 
-    def totals(self, source: str = "@.orders") -> None:
+    def totals(self, source: str = "@.orders", options: str = "") -> None:
         self.sql(f"create view @.staged as select * from {source}; create view @.passed as select city, total from @.staged")
-        self.sql("create materialized view @.totals as select city, sum(@.passed.total) as total from @.passed group by city")
+        self.sql(f"create materialized view @.totals {options} as select city, sum(@.passed.total) as total from @.passed group by city")
 
     def assert_totals(self, *expected: int) -> None:
         self.assertEqual([total for (total,) in self.sql("select total from @.totals order by city")], list(expected))
@@ -252,6 +253,8 @@ class PlainViewTest(unittest.TestCase):
         self.db.views.pause(self.named("@.totals"))
         self.sql("create or replace view @.staged as select city, total * 3 as total from @.orders")
         self.assertIn("may keep its earlier rows", self.notices[-1])
+        self.refused("select * from @.totals", "is stopped")
+        self.sql("set stale_reads = on")
         self.db.views.resume(self.named("@.totals"))
         self.sql("refresh materialized view @.totals")
         self.assert_totals(36, 3)
@@ -260,12 +263,13 @@ class PlainViewTest(unittest.TestCase):
 
     def test_totals_of_expired_rows_are_not_lost(self) -> None:
         self.db.write(self.named("@.log"), ORDERS, buckets=1)
-        self.totals("@.log")
+        self.totals("@.log", "with (keep_expired)")
         bucket = self.db._connection.describe(self.named("@.log")).placements[0]["bucket"]
         self.db._connection.action("trim", bucket=bucket, offset=3)
         self.refused("create or replace view @.staged as select * from @.log where total > 1", "rows that have expired")
         self.sql("create view @.next as select * from @.orders where total > 1; alter table @.staged replace with @.next")
         self.assertIn("--allow-loss", self.notices[-1])
+        self.sql("set stale_reads = on")
         self.assert_totals(12, 1)
 
     def test_an_unchanged_materialized_view_is_kept(self) -> None:

@@ -178,7 +178,7 @@ class History:
         self.db.create_table("visits", self.schema, buckets=2)
         self.write()
         for name, query in self.queries.items():
-            self.db.views.create(name, query, buckets=2 if name == "h_totals" else None)
+            self.db.views.create(name, query, buckets=2 if name == "h_totals" else None, keep_expired=True)
         self.consumer = Consumer({"bootstrap.servers": kafka, "group.id": "model", "auto.offset.reset": "error"})
         self.consumer.assign([TopicPartition("default.h_totals", number, OFFSET_BEGINNING) for number in range(2)])
         self.copy: dict[bytes, dict[str, Any]] = {}

@@ -49,10 +49,13 @@ acl("deny alice read --table orders")
 admin.write("orders", pa.table({"id": [2], "code": ["8"]}))
 with check.assertRaisesRegex(tidemark.ViewStoppedError, "alice is not authorized"):
     alice.views.wait("codes")
-assert bob.table("codes").count_rows() == 1
+with check.assertRaisesRegex(tidemark.OutdatedError, "is stopped"):
+    bob.table("codes").count_rows()
+stale = tidemark.connect(FLIGHT, ca=CA, cert=CERTIFICATES[2], stale_reads=True)
+assert stale.table("codes").count_rows() == 1
 with check.assertRaisesRegex(tidemark.ViewStoppedError, "alice is not authorized"):
     admin.views.rebuild("codes")
-assert bob.table("codes").count_rows() == 1
+assert stale.table("codes").count_rows() == 1
 admin.views.alter("codes", QUERY)
 assert bob.table("codes").count_rows() == 2
 

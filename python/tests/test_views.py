@@ -132,7 +132,8 @@ class ViewTest(ServerTest):
             self.db.views.wait(self.named("@.v"))
         self.assertEqual(self.db.views.describe(self.named("@.clean")).state, "stopped")
         self.assertEqual(self.db.views.describe(self.named("@.v")).lag, 2)
-        self.assertEqual(self.db.table(self.named("@.clean")).count_rows(), 1)
+        with tidemark.connect(stale_reads=True) as stale:
+            self.assertEqual(stale.table(self.named("@.clean")).count_rows(), 1)
         self.write((2, "2", 1))
         self.assertEqual(self.rows("@.v"), [(1, 6), (2, 1)])
         with self.assertRaisesRegex(tidemark.InvalidError, "cannot read itself"):
@@ -253,7 +254,7 @@ class ViewTest(ServerTest):
         self.assertEqual(self.rows("@.sums", "total"), [(12,), (19,)])
         self.trim(1)
         self.write((6, "", 32, EIGHT))
-        self.assertEqual(self.rows("@.sums", "total"), [(12,), (51,)])
+        self.assertEqual(self.rows("@.sums", "total"), [(12,), (50,)])
         self.assertEqual(self.rows("@.middles", "total"), [(16.0,), (6.0,)])
 
     def test_a_view_that_is_created_under_load_misses_no_row(self) -> None:
@@ -316,8 +317,8 @@ class ViewTest(ServerTest):
     def test_history_outlasts_a_wider_type_a_null_group_and_other_buckets(self) -> None:
         name = self.named("@.orders")
         self.db.write(name, pa.table({"city": ["Bergen", "Oslo"], "total": pa.array([40, 2], pa.int32())}), buckets=1)
-        self.create("@.v", "select city, sum(total) as total, avg(total) as mean from @.orders group by city")
-        self.create("@.copy", "select * from @.orders")
+        self.create("@.v", "select city, sum(total) as total, avg(total) as mean from @.orders group by city", keep_expired=True)
+        self.create("@.copy", "select * from @.orders", keep_expired=True)
         self.trim(1)
         self.db.alter_table(name, widen={"total": pa.float64()}, add={"note": pa.string()})
         self.db.write(name, pa.table({"city": ["Bergen", None], "total": [0.5, 1]}))
@@ -339,9 +340,9 @@ class ViewTest(ServerTest):
     def test_history_outlasts_a_new_field_but_not_other_values(self) -> None:
         name = self.named("@.orders")
         self.db.write(name, pa.table({"item": [{"a": 9}, {"a": 10}], "n": [9, 10]}), buckets=1)
-        self.create("@.items", "select item from @.orders", lake=True)
-        self.create("@.fields", "select unnest(item) from @.orders")
-        self.create("@.least", "select min(n) as n from @.orders")
+        self.create("@.items", "select item from @.orders", lake=True, keep_expired=True)
+        self.create("@.fields", "select unnest(item) from @.orders", keep_expired=True)
+        self.create("@.least", "select min(n) as n from @.orders", keep_expired=True)
         self.trim(1)
         self.db.alter_table(name, widen={"item": pa.struct({"a": pa.int64(), "b": pa.int64()})})
         self.db.write(name, pa.table({"item": [{"a": 3, "b": 4}]}))
@@ -365,7 +366,7 @@ class ViewTest(ServerTest):
     def test_a_dropped_partition_leaves_the_totals_unless_they_have_history(self) -> None:
         self.orders(partition_by="city", buckets=1, retention=dt.timedelta(days=400))
         self.write((1, "Bergen", 9900), (2, "Oslo", 7))
-        self.create("@.v", TOTALS)
+        self.create("@.v", TOTALS, keep_expired=True)
         self.run_command("table drop @.orders --partition city=Bergen")
         self.write((1, "Bergen", 99))
         self.assertEqual(self.rows("@.v"), [("Bergen", 99), ("Oslo", 7)])
@@ -406,7 +407,7 @@ class ViewTest(ServerTest):
     def test_retention_waits_for_a_paused_view(self) -> None:
         self.orders(partition_by="city", buckets=1, retention=dt.timedelta(milliseconds=1))
         self.db.create_table(self.named("@.unread"), ORDERS, retention=dt.timedelta(milliseconds=1))
-        self.create("@.v", TOTALS)
+        self.create("@.v", TOTALS, keep_expired=True)
         self.write((1, "Bergen", 5))
         self.assertEqual(self.rows("@.v"), [("Bergen", 5)])
         self.db.views.pause(self.named("@.v"))
@@ -424,7 +425,7 @@ class ViewTest(ServerTest):
         self.orders(buckets=1)
         self.write((1, "Bergen", 5), (2, "Oslo", 7))
         v = self.named("@.v")
-        self.create("@.v", TOTALS)
+        self.create("@.v", TOTALS, keep_expired=True)
         self.create("@.middle", "select city, median(total) as total from @.orders group by city")
         self.trim(1)
         self.write((3, "Bergen", 1))
@@ -449,7 +450,7 @@ class ViewTest(ServerTest):
     def test_a_paused_view_keeps_the_totals_of_rows_that_are_trimmed_meanwhile(self) -> None:
         self.orders(buckets=1)
         self.write((1, "Bergen", 5), (2, "Oslo", 7))
-        v = self.create("@.v", TOTALS).name
+        v = self.create("@.v", TOTALS, keep_expired=True).name
         self.db.views.pause(v)
         self.trim(1)
         with self.assertRaisesRegex(tidemark.Error, "--allow-loss"):
@@ -460,7 +461,58 @@ class ViewTest(ServerTest):
         self.db.views.resume(v)
         with self.assertRaisesRegex(tidemark.ViewStoppedError, "view rebuild .* --allow-loss"):
             self.db.views.wait(v)
+        self.db.views.pause(v)
         self.assertEqual(self.db.table(v).count_rows(), 2)
+
+    def test_every_plan_follows_a_log_that_loses_rows(self) -> None:
+        for retention, plan in (None, "append"), (dt.timedelta(days=400), "recompute"):
+            self.name += "x"
+            self.orders(buckets=1, **({"retention": retention} if retention else {}))
+            self.write((1, "Bergen", 5), (2, "Oslo", 7))
+            self.assertEqual(self.create("@.v", TOTALS).plan.kind, "add")
+            self.assertEqual(self.create("@.copy", "select city, total from @.orders").plan.kind, plan)
+            self.create("@.chained", TOTALS.replace("orders", "copy"))
+            self.trim(1)
+            self.write((3, "Molde", 1))
+            for name in "@.v", "@.copy", "@.chained":
+                self.assertEqual(self.rows(name), [("Molde", 1), ("Oslo", 7)])
+            self.db.views.pause(self.named("@.v"))
+            self.write((4, "Oslo", 100), (5, "Oslo", 2))
+            self.trim(4)  # past a row that the paused view has not read
+            self.db.views.resume(self.named("@.v"))
+            for name in "@.v", "@.copy", "@.chained":
+                self.assertEqual(self.rows(name), [("Oslo", 2)])
+
+    def test_keeping_expired_rows_is_chosen_inherited_and_given_up_only_on_purpose(self) -> None:
+        self.orders(buckets=1)
+        self.write((1, "Bergen", 5), (2, "Oslo", 7))
+        v = self.named("@.v")
+        median = TOTALS.replace("sum", "median")
+
+        def sql(text: str) -> None:
+            self.db.sql(self.named(text))
+
+        with self.assertRaisesRegex(tidemark.InvalidError, "plan add or append"):
+            sql(f"create materialized view @.v with (keep_expired) as {median}")
+        self.create("@.copy", "from @.orders")
+        with self.assertRaisesRegex(tidemark.InvalidError, "make that one keep them first"):
+            self.create("@.v", TOTALS.replace("orders", "copy"), keep_expired=True)
+        shell(self.named(f"psql -Xc 'create materialized view @.v with (keep_expired = true) as {TOTALS}'"))
+        sql(f"create or replace materialized view @.v as {TOTALS.replace('sum', 'max')}")
+        self.assertTrue(self.db.views.describe(v).keep_expired)
+        shell(self.named(f"psql -Xc 'create materialized view @.next as {TOTALS}' -c 'alter table @.v replace with @.next'"))
+        self.assertRegex(self.run_command("view describe @.v"), "keep-expired +yes")
+        for statement in f"as {median}", f"with (keep_expired = false) as {TOTALS}":
+            with self.assertRaisesRegex(tidemark.Error, "--allow-loss"):
+                sql(f"create or replace materialized view @.v {statement}")
+        self.trim(1)
+        self.assertEqual(self.rows("@.v"), [("Bergen", 5), ("Oslo", 7)])
+        self.assertIn("--allow-loss", self.run_command("view alter @.v --keep-expired=false 2>&1 || true"))
+        self.run_command("view alter @.v --keep-expired=false --allow-loss --wait")
+        self.assertEqual(self.rows("@.v"), [("Oslo", 7)])
+        sql(f"create or replace materialized view @.v with (keep_expired) as {TOTALS}")
+        self.trim(2)
+        self.assertEqual(self.rows("@.v"), [("Oslo", 7)])
 
     def test_a_purge_of_the_source_reaches_the_changelogs_of_its_views(self) -> None:
         self.orders(primary_key="id")

@@ -67,8 +67,93 @@ class WarningsTest(ServerTest):
         shell(f"tidemark ingest resume {name}; tidemark ingest describe {name} --wait")
         with self.assertRaises(tidemark.ViewStoppedError):
             self.db.views.wait(view)
-        self.assertRegex(self.of_sql("select max(n) from @_v")[0], f'view "default.{view}" is stopped')
+        self.assertRegex(self.of_sql("set variable stale_reads = true; select max(n) from @_v")[0], f'view "default.{view}" is stopped')
         self.db.views.delete(view)
+        shell(f"tidemark ingest delete {name}")
+
+    def test_reads_of_a_stopped_view_fail_until_it_is_paused_or_mended(self) -> None:
+        name, view = self.name, self.name + "_v"
+        self.db.write(name, pa.table({"id": [1], "amount": ["5"], view: [0]}), primary_key="id")
+        self.db.views.create(view, f"select id, amount::int as n from {name}")
+        self.db.views.create(view + "v", f"select sum(n) as n from {view}")
+        total = f"select sum(n) from {view}"
+        for _ in range(3):  # which fills the caches of the server
+            shell(f"psql -Xc '{total}'")
+        self.db.write(name, pa.table({"id": [2], "amount": ["n/a"], view: [0]}))
+        with self.assertRaises(tidemark.ViewStoppedError):
+            self.db.views.wait(view)
+
+        def reads(db: tidemark.Database) -> list[Callable[[], object]]:
+            table = db.table(view)
+            queries = (lambda: db.sql(total).fetchall(), lambda: db.sql(f"from {view}v").fetchall())
+            return [*queries, table.to_arrow, table.count_rows, lambda: db.get(view, 1), lambda: db.follow(view).close()]
+
+        remedy = f"is stopped.*tidemark view pause default.{view}'"
+        for read in reads(self.db):
+            self.assertRaisesRegex(tidemark.OutdatedError, remedy, read)
+        for command in f"tidemark read {view}", f"tidemark get {view} 1", f"tidemark sql '{total}'", f"psql -Xc '{total}'":
+            self.assertRegex(shell(f"! {command} 2>&1"), remedy)
+        self.assertIn("55000", shell(f"! psql -Xv VERBOSITY=verbose -c '{total}' 2>&1"))
+
+        with tidemark.connect(stale_reads=True) as stale:
+            for read in reads(stale):
+                self.assertIn("is stopped", self.caught(read)[0])
+        shell(f"tidemark read {view} --stale-reads; tidemark get {view} 1 --stale-reads; psql -Xc 'set stale_reads = on' -c '{total}'")
+        self.assertEqual(self.db.sql(f"select sum({view}) from {name}").fetchall(), [(0,)])  # a column with its name
+        self.db.sql(f"describe {view}").fetchall()
+        self.assertEqual(self.db.views.verify(view).examples, [])
+
+        self.db.views.pause(view)
+        for read in reads(self.db):
+            self.assertIn("is paused", self.caught(read)[0])
+        self.db.views.resume(view)
+        self.db.delete(name, 2)
+        self.db.views.wait(view + "v")
+        self.assertEqual(self.of_sql("select sum(n) from @_vv"), [])
+        self.db.sql(f"drop materialized view {view} cascade")
+
+    def test_a_view_that_cannot_be_built_anew_fails_reads_and_can_be_paused(self) -> None:
+        name, view = self.name, self.name + "_v"
+        self.db.write(name, pa.table({"id": [1], "n": [5]}), primary_key="id")
+        self.db.views.create(view, f"select id, n::int as n from {name}")
+        self.db.views.pause(view)
+        self.db.rebuild_table(name, types={"n": pa.string()})
+        self.db.write(name, pa.table({"id": [2], "n": ["n/a"]}))
+        self.db.views.resume(view)
+        self.assertRaises(tidemark.ViewStoppedError, self.db.views.wait, view)
+        self.assertRaises(tidemark.OutdatedError, self.db.table(view).count_rows)
+        self.db.views.pause(view)
+        self.assertIn("is paused", self.caught(self.db.table(view).count_rows)[0])
+        self.db.delete(name, 2)
+        self.db.views.resume(view)
+        self.assertIsNone(self.db.views.wait(view).next)
+        self.db.views.delete(view)
+
+    def test_the_table_of_a_failing_ingestion_can_be_changed_and_purged(self) -> None:
+        name = self.name
+        shell(f"""tidemark topic create {name}; printf '{{"id": 1, "n": 1}}\\n{{"id": 2, "n": 2}}' | tidemark produce {name}
+            tidemark ingest create {name} --primary-key id --wait; tidemark topic delete {name}; ! tidemark ingest describe {name} --wait""")
+        self.assertRaises(tidemark.OutdatedError, self.db.sql, f"from {name}")
+        self.db.sql(f"update {name} set n = 3 where n = 1")
+        shell(f"psql -Xc 'delete from {name} where n = 2'; tidemark table purge {name} --execute; tidemark ingest delete {name}")
+        self.assertEqual(self.db.sql(f"select id, n from {name}").fetchall(), [(1, 3)])
+
+    def test_sql_workers_show_no_dropped_column_or_excluded_field(self) -> None:
+        name = self.name
+        record = '{"id": %s, "name": "kept", "password": "excluded"%s}'
+        shell(f"""tidemark topic create {name}
+            printf '%s\\n' '{record % (1, ', "salary": "dropped"')}' '{record % ('"odd"', "")}' | tidemark produce {name}
+            tidemark ingest create {name} --schema 'id int64' --primary-key id --exclude password --lake --wait; tidemark table sync {name}""")
+        rows = f'from {name} t union all by name from {name}_errors e union all by name from kafka.\\"default.{name}\\" k'
+
+        def shown() -> str:
+            query = f"select r::varchar from ({rows}) r"
+            return shell(f'tidemark sql "{query}" --format csv; psql -Xc "{query}"; psql -Xc "select t::varchar from {name} t"')
+
+        self.assertIn("dropped", shown() + shown())  # which also fills the caches
+        shell(f"tidemark table alter {name} --drop salary")
+        self.assertIn("kept", shown())
+        self.assertNotRegex(shown(), "dropped|excluded")
         shell(f"tidemark ingest delete {name}")
 
     def test_a_rebuild_or_alteration_says_that_it_may_stop_a_view(self) -> None:
@@ -115,6 +200,9 @@ class WarningsTest(ServerTest):
         check()
 
     def test_a_version_that_is_text_is_announced(self) -> None:
+        write = f"printf 'id,v\\n1,a9\\n' | tidemark write {self.name}_csv --create --primary-key id --version-column v"
+        self.assertIn("would be compared as text", shell(f"! {write} 2>&1"))
+        shell(f"{write} --schema 'v string'")
         rows = pa.table({"id": [1], "v": ["9"]})
         (message,) = self.caught(lambda: self.db.write(self.name, rows, primary_key="id", version_column="v"))
         self.assertIn('the version column "v" is compared as text', message)

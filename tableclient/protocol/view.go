@@ -35,6 +35,9 @@ type ViewSpec struct {
 	Lake    bool  `json:"lake,omitempty"`
 	// IntervalMs is the least time from the start of one round to that of the next. The default is 500.
 	IntervalMs int64 `json:"interval_ms,omitempty"`
+	// KeepExpired makes the view keep its rows and totals when its log loses old rows to retention or a trim, so that it then differs
+	// from its query. It needs [PlanAdd] or [PlanAppend]. Nil means false, unless the view takes the place of one that has it.
+	KeepExpired *bool `json:"keep_expired,omitempty"`
 }
 
 // ViewPlan says how a view's rounds work.
@@ -90,9 +93,11 @@ type AlterView struct {
 	PrimaryKey []string `json:"primary_key,omitzero"`
 	Buckets    int32    `json:"buckets,omitempty"`
 	IntervalMs int64    `json:"interval_ms,omitempty"`
+	// KeepExpired stays as it is if it is nil. To remove it needs AllowLoss.
+	KeepExpired *bool `json:"keep_expired,omitempty"`
 	// Rebuild builds the view anew even if nothing else is set.
 	Rebuild bool `json:"rebuild,omitempty"`
-	// AllowLoss does so although the view has rows or totals of rows that its source no longer has.
+	// AllowLoss does so although the view has rows or totals of rows that its source no longer has, or would lose KeepExpired.
 	AllowLoss bool `json:"allow_loss,omitempty"`
 	// DryRun returns the new plan in [View.Next], and changes nothing.
 	DryRun bool `json:"dry_run,omitempty"`

@@ -30,8 +30,9 @@ const (
 
 // Flags say which server a command talks to.
 type Flags struct {
-	address string
-	login   *clientauth.Flags
+	staleReads bool
+	address    string
+	login      *clientauth.Flags
 }
 
 // AddFlags adds the connection flags to c and its subcommands.
@@ -115,6 +116,11 @@ func dial(ctx context.Context, address string, settings *clientauth.Settings) (*
 	return nil, fmt.Errorf("cannot talk to %s; --flight takes the address that the server prints for Flight, and %s: %w", address, settings.Hint(), err)
 }
 
+// AddStaleReads adds the flag --stale-reads, which [Flags.With] applies.
+func (f *Flags) AddStaleReads(c *cobra.Command) {
+	c.Flags().BoolVar(&f.staleReads, "stale-reads", false, "read a table although its view, ingestion or capture has stopped")
+}
+
 // With runs do with a connected client, and prints the warnings of its calls.
 func (f *Flags) With(c *cobra.Command, do func(context.Context, *tableclient.Client) error) error {
 	client, err := f.connect(c.Context())
@@ -122,8 +128,12 @@ func (f *Flags) With(c *cobra.Command, do func(context.Context, *tableclient.Cli
 		return err
 	}
 	defer func() { _ = client.Close() }()
+	ctx := c.Context()
+	if f.staleReads {
+		ctx = tableclient.WithStaleReads(ctx)
+	}
 	var shown sync.Map // a command may make several reads
-	return do(tableclient.WithWarnings(c.Context(), func(warning string) {
+	return do(tableclient.WithWarnings(ctx, func(warning string) {
 		if _, isRepeated := shown.LoadOrStore(warning, true); !isRepeated {
 			cli.Warnf(c, "%s", warning)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -95,7 +96,7 @@ func contentsOf(ctx context.Context, c fclient.Call, table *protocol.Table) []st
 	counting, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
 	rows := "an unknown number of rows"
-	if count, err := c.Client.Count(counting, table.Name, ""); err == nil {
+	if count, err := c.Client.Count(tableclient.WithStaleReads(counting), table.Name, ""); err == nil {
 		rows = render.Plural(count, "row")
 	}
 	return append([]string{rows}, storageOf(ctx, c, table)...)

@@ -47,6 +47,7 @@ with them. The exit code is 1 if there is no such row. Put -- before a value tha
 		Args:    cli.AtLeastOne("TABLE"),
 	}
 	server, output := fclient.AddFlags(c), addOutputFlags(c)
+	server.AddStaleReads(c)
 	c.ValidArgsFunction = server.CompleteTable
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := output.check(c); err != nil {
@@ -130,7 +131,7 @@ func deleteKey(ctx context.Context, c *cobra.Command, client *tableclient.Client
 		return err
 	}
 	outcome := "deleted"
-	if rows, err := client.Lookup(c.Context(), table.Name, key); err == nil && rows.NumRows() == 0 { // deleting needs no right to read
+	if rows, err := client.Lookup(tableclient.WithStaleReads(c.Context()), table.Name, key); err == nil && rows.NumRows() == 0 { // deleting needs no right to read
 		outcome = "there was no row with the key"
 	}
 	w, err := client.NewWriter(ctx, table.Name, tableclient.WriterOptions{Delete: true})

@@ -75,6 +75,7 @@ _key, _timestamp, _partition, _offset and _headers. kafka.TOPIC@typed has the co
 	flags.BoolVar(&r.json, "json", false, "turn a topic's JSON values into typed columns")
 	schema := flags.String("schema", "", "with --json, use these columns' types instead of inferring them")
 	flags.BoolVar(&r.decoder.SkipInvalid, "skip-invalid", false, "with --json, skip and count records that do not fit")
+	server.AddStaleReads(c)
 	cli.NameValue(flags, "columns", "COLUMN,...")
 	cli.NameValue(flags, "schema", "COLUMNS")
 	c.ValidArgsFunction = server.CompleteTable

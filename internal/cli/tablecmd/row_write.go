@@ -22,6 +22,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/table/textnumbers"
 	"github.com/tidemark-io/tidemark/internal/format/tablefile"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient"
@@ -144,12 +145,23 @@ func (w *writing) prepare(ctx context.Context, name string, paths []string, decl
 	if err != nil {
 		return nil, err
 	}
+	if err := checkCompared(options, schema, declared); err != nil {
+		return nil, err
+	}
 	w.missing = true
 	table = &protocol.Table{Name: name, Options: options, Schemas: []protocol.Schema{{Schema: schema}}}
 	if w.dryRun {
 		return table, PrintSchema(w.OutOrStdout(), schema)
 	}
 	return table, nil
+}
+
+// checkCompared refuses a version, minimum or maximum that was inferred as text. declared may be nil.
+func checkCompared(options protocol.Options, schema, declared *arrow.Schema) error {
+	if name := textnumbers.UndeclaredInMergeRule(options, schema, declared); name != "" {
+		return fmt.Errorf("column %q would be compared as text, in which 9 is greater than 10; give it a type, as with --schema '%[1]s int64' or '%[1]s string'", name)
+	}
+	return nil
 }
 
 func (w *writing) openInputs(table protocol.Options, paths []string, opts tablefile.Options) error {

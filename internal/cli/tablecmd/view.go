@@ -38,6 +38,7 @@ type viewFlags struct {
 	primaryKey []string
 	buckets    int32
 	interval   time.Duration
+	keeps      bool
 }
 
 func addViewFlags(c *cobra.Command) *viewFlags {
@@ -46,7 +47,16 @@ func addViewFlags(c *cobra.Command) *viewFlags {
 	cli.NameValue(c.Flags(), "primary-key", "COLUMN,...")
 	c.Flags().Int32Var(&f.buckets, "buckets", 0, "number of buckets of the view's table")
 	cli.DurationVar(c.Flags(), &f.interval, "interval", 0, "least time from one round to the next; 500ms for a new view")
+	c.Flags().BoolVar(&f.keeps, "keep-expired", false, "keep rows and totals when the source log loses old rows; =false removes that")
 	return f
+}
+
+// keepExpired is nil unless the flag is given.
+func (f *viewFlags) keepExpired(c fclient.Call) *bool {
+	if !c.Flags().Changed("keep-expired") {
+		return nil
+	}
+	return &f.keeps
 }
 
 func (f *viewFlags) check(c fclient.Call) error {
@@ -82,6 +92,7 @@ func newViewCreate(server *fclient.Flags) *cobra.Command {
 		}
 		v, err := create(ctx, protocol.ViewSpec{
 			Name: c.Args[0], Query: c.Args[1], PrimaryKey: f.primaryKey, Buckets: f.buckets, Lake: *lake, IntervalMs: f.interval.Milliseconds(),
+			KeepExpired: f.keepExpired(c),
 		})
 		if err != nil {
 			return err
@@ -92,7 +103,7 @@ func newViewCreate(server *fclient.Flags) *cobra.Command {
 
 func newViewAlter(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
-		Use: "alter NAME [QUERY]", Short: "Change a view's query, key, buckets or interval",
+		Use: "alter NAME [QUERY]", Short: "Change a view's query, key or options",
 		Long: "Change a view. Unless only the interval changes, the new view is built beside the old one, and then takes its name.",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) < 2 {
@@ -112,6 +123,7 @@ func newViewAlter(server *fclient.Flags) *cobra.Command {
 			body.PrimaryKey = append([]string{}, f.primaryKey...)
 		}
 		body.Buckets = f.buckets
+		body.KeepExpired = f.keepExpired(c)
 		body.IntervalMs = f.interval.Milliseconds()
 		return f.check(c)
 	})
@@ -131,7 +143,7 @@ func newViewRebuild(server *fclient.Flags) *cobra.Command {
 // withViewAlteration makes c send the alteration that fill completes.
 func withViewAlteration(server *fclient.Flags, c *cobra.Command, fill func(fclient.Call, *protocol.AlterView) error) *cobra.Command {
 	var body protocol.AlterView
-	c.Flags().BoolVar(&body.AllowLoss, "allow-loss", false, "go on although the view has rows, or totals of rows, that its source no longer has")
+	c.Flags().BoolVar(&body.AllowLoss, "allow-loss", false, "go on although the view has rows, or totals of rows, that its source no longer has, or would lose --keep-expired")
 	c.Flags().BoolVar(&body.DryRun, "dry-run", false, "print the plan, change nothing")
 	wait := addViewWaitFlag(c)
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {

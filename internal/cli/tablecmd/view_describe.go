@@ -46,6 +46,7 @@ func printView(c fclient.Call, v *protocol.View) error {
 	out.Row("sources", viewSources(v.Plan))
 	addViewPlan(out, v.Plan)
 	out.Row("interval", units.FormatDuration(time.Duration(v.IntervalMs)*time.Millisecond))
+	out.RowIf("keep-expired", "yes", v.KeepExpired != nil)
 	out.Row("node", v.Node)
 	out.RowIf("creator", v.Creator, v.Creator != "")
 	addViewState(out, "", v)

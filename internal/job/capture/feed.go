@@ -35,7 +35,11 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) []tableservice.
 	if _, err := jobrecord.Read(view, tablesPrefix(name)+t.Name, &state); err != nil {
 		return nil
 	}
-	problems := problemsOf(c, state.describe())
+	var reported status
+	if _, err := jobrecord.Read(view, statusKey(name), &reported); err != nil {
+		return nil
+	}
+	problems := problemsOf(c, state.describe(), reported.NeedsPerson && reported.Generation == d.Generation)
 	lag := func(context.Context) (lag jobapi.Lag) {
 		if len(problems) == 0 {
 			lag.Records = new(int64(0))
@@ -64,20 +68,31 @@ func (s *shape) addedKeyColumns() (names []string) {
 	return names
 }
 
-func problemsOf(c *protocol.Capture, t protocol.CapturedTable) (problems []tableservice.Problem) {
+// problemsOf is told whether a failure of the capture needs a person.
+func problemsOf(c *protocol.Capture, t protocol.CapturedTable, needsPerson bool) (problems []tableservice.Problem) {
+	add := func(state string, refusesReads bool) {
+		p := problemOf(c.Name, t.Name, state)
+		if refusesReads && c.State != protocol.CapturePaused {
+			p.Pause = "tidemark capture pause " + c.Name
+		}
+		problems = append(problems, p)
+	}
+	needsPerson = needsPerson && t.State != protocol.TableRemoved
 	switch {
 	case c.State == protocol.CapturePaused, c.State == protocol.CaptureFailing:
-		problems = append(problems, problemOf(c.Name, t.Name, "may be out of date, because its capture is "+c.State))
+		add("may be out of date, because its capture is "+c.State, needsPerson)
 	case c.State == protocol.CaptureStarting && c.Reason != "":
-		problems = append(problems, problemOf(c.Name, t.Name, "may be out of date, because its capture has not begun to follow the source"))
+		add("may be out of date, because its capture has not begun to follow the source", needsPerson)
 	}
 	switch {
 	case t.State == protocol.TableStopped:
-		problems = append(problems, problemOf(c.Name, t.Name, "is stopped in its capture, so it lacks the source's later transactions"))
+		add("is stopped in its capture, so it lacks the source's later transactions", true)
+	case t.State == protocol.TableCopying:
+		add("is still being copied by its capture, so it lacks rows", true)
 	case t.State != protocol.TableFollowing:
 		problems = append(problems, outOfStep(c.Name, t.Name))
 	case differs(t.Verification):
-		problems = append(problems, problemOf(c.Name, t.Name, "differed from its source when it was last verified"))
+		add("differed from its source when it was last verified", true)
 	}
 	return problems
 }

@@ -171,6 +171,8 @@ type status struct {
 	Warnings      []string `json:"warnings,omitempty"`
 	// Requested is the count of requests when the session with the Failure began.
 	Requested int64 `json:"requested,omitempty"`
+	// NeedsPerson is [tablejob.NeedsPerson] for the Failure.
+	NeedsPerson bool `json:"needs_person,omitempty"`
 }
 
 func loadDefinition(view *meta.State, name string) (*definition, error) {

@@ -139,6 +139,7 @@ func (w *worker) reportStatus(ctx context.Context) error {
 		if err := w.job.Failure(streamPart); err != nil {
 			now.Failure = fmt.Sprintf("%.2000s", tableservice.Message(err))
 			now.Requested = w.failedRequests.Load()
+			now.NeedsPerson = slices.ContainsFunc(w.job.Failures(), func(f supervisor.Failure) bool { return f.Part == streamPart && tablejob.NeedsPerson(w.job, f) })
 		} else if w.isSourceSilent() {
 			now.Failure = "the source has stopped answering"
 			now.Requested = w.requestCount()

@@ -18,7 +18,7 @@ import (
 
 // blocker is what holds up a partition although a person could skip it. One field is set.
 type blocker struct {
-	// Record is too large even for the errors table.
+	// Record waits for a decision about its columns.
 	Record *obstacle `json:"record,omitempty"`
 	// Schema is an id or a GUID that a mirror has yet to copy.
 	Schema string `json:"schema,omitempty"`

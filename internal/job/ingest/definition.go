@@ -158,6 +158,8 @@ type progress struct {
 	Failed  uint64 `json:"failed,omitempty"`
 	// Rebuilding means that the failure is only a wait for a rebuild of the table.
 	Rebuilding bool `json:"rebuilding,omitempty"`
+	// NeedsPerson means that reads of the table fail.
+	NeedsPerson bool `json:"needs_person,omitempty"`
 	// Blocked is set if skipping would end a failure.
 	Blocked *blocker `json:"blocked,omitempty"`
 }

@@ -64,9 +64,6 @@ func (w *worker) reject(ctx context.Context, records []convert.Record, failures 
 		cause := f.Err
 		if size := sizeOf(&record); size > maxRejectedBytes {
 			cause = fmt.Errorf("the record at offset %d has %d bytes, too many for a row", record.Offset, size)
-			if !w.def.skips(record.Partition, record.Offset) {
-				return w.blockedByRecord(record.Partition, record.Offset, cause)
-			}
 			record = replay.WithoutContent(record.Partition, record.Offset)
 		}
 		text := tableservice.Message(cause)

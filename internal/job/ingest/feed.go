@@ -149,8 +149,11 @@ func (f *feed) latestSaved() progress {
 func (f *feed) delays() []tableservice.Problem {
 	d := f.def
 	isFailing := f.saved.isFailing(d)
+	needsPerson := isFailing && f.saved.NeedsPerson
 	if w, found := f.reads.host.workers.Get(d.Name); found && w.def.Version == d.Version {
-		isFailing = slices.ContainsFunc(w.job.Failures(), func(f supervisor.Failure) bool { return !errors.Is(f.Err, errRebuilding) })
+		failures := w.job.Failures()
+		isFailing = slices.ContainsFunc(failures, func(f supervisor.Failure) bool { return !errors.Is(f.Err, errRebuilding) })
+		needsPerson = w.needsPerson(failures)
 	}
 	const format = "table %q may be out of date, because %s %q is %s; see 'tidemark %s describe %[3]s'"
 	var p tableservice.Problem
@@ -159,6 +162,9 @@ func (f *feed) delays() []tableservice.Problem {
 		p = tableservice.Problem{Message: fmt.Sprintf(format, f.table.Name, "its ingestion", d.Name, "paused", "ingest"), MayKnow: f.isVisible}
 	case isFailing || !f.hasOwner || len(d.Lost) > 0:
 		p = tableservice.Problem{Message: fmt.Sprintf(format, f.table.Name, "its ingestion", d.Name, "failing", "ingest"), MayKnow: f.isVisible}
+		if needsPerson || len(d.Lost) > 0 {
+			p.Pause = "tidemark ingest pause " + d.Name
+		}
 	case f.pausedMirror != "":
 		p = tableservice.Problem{Message: fmt.Sprintf(format, f.table.Name, "the mirror", f.pausedMirror, "paused", "mirror"), MayKnow: mayDescribeCluster}
 	default:

@@ -28,6 +28,10 @@ func (rf *Refills) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []st
 	if plan.Refill != nil {
 		return retypingNotes(plan)
 	}
+	dropped := slices.DeleteFunc(slices.Clone(plan.Shape.Drop), plan.Schema.HasField) // which are added again
+	if err := rf.errorsTables.checkDrop(ctx, plan.Table, dropped); err != nil {
+		return nil, err
+	}
 	for _, d := range rf.definitions.index().byTable[plan.Table.Name] {
 		if d.Refills != "" {
 			if plan.IsInPlace && plan.Table.Lifecycle.Phase.IsRebuilding() {

@@ -191,10 +191,7 @@ func (r *reader) skipDeleted(ctx context.Context) error {
 	return errNotReached(r.partition, r.next)
 }
 
-// skipOversized queues a record that cannot be read as a gap, once a person has decided so: the errors table cannot keep it.
+// skipOversized queues a record that cannot be read as a gap. To wait for a person instead would let one sender stop the table's readers.
 func (r *reader) skipOversized(ctx context.Context, offset int64, cause error) error {
-	if !r.worker.def.skips(r.partition, offset) && !r.rejected[offset] {
-		return r.worker.blockedByRecord(r.partition, offset, cause)
-	}
 	return r.enqueue(ctx, chunk{next: offset + 1, gap: &gap{first: offset, reason: cause, skipped: true}})
 }

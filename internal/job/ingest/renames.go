@@ -2,11 +2,15 @@ package ingest
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Debezium's events cannot tell a renamed column from one that was dropped and another that was added. Either guess can leave wrong
@@ -72,4 +76,26 @@ func (r *run) awaitDecision(records []convert.Record, cause error) (plan, error)
 		return isolating(0), nil
 	}
 	return failing(cause), nil
+}
+
+// renamedColumns returns the present names of a table's columns by their former ones.
+func renamedColumns(t *tablecatalog.Table) map[string]string {
+	return tableservice.RestChangesOf(t, protocol.Reshape{}).Renamed()
+}
+
+// checkNoRenames refuses to decode a topic of Debezium again if its earlier events have a column under another name. Unlike the
+// ingestion, a refill cannot wait for a person at that event.
+func (rf *Refills) checkNoRenames(d *definition) error {
+	t := rf.definitions.tableOf(d)
+	if t == nil || d.Format != protocol.FormatDebezium {
+		return nil
+	}
+	renamed := renamedColumns(t)
+	for _, former := range slices.Sorted(maps.Keys(renamed)) {
+		if !slices.Contains(d.Exclude, former) {
+			return tableservice.Errorf(tableservice.Precondition, "column %q was renamed to %q, so the new table would have the earlier values in a "+
+				"column of their own; %s", former, renamed[former], rebuild.AllowLossHint)
+		}
+	}
+	return nil
 }

@@ -36,6 +36,7 @@ func (t *tracker) load(stored progress) {
 	t.progress.Failed = 0
 	t.progress.Blocked = nil
 	t.progress.Rebuilding = false
+	t.progress.NeedsPerson = false
 	t.loaded = true
 }
 

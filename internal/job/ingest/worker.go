@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
@@ -152,11 +153,18 @@ func (w *worker) report() (p progress, loaded bool) {
 	failures := w.job.Failures()
 	p.Failure = supervisor.Summarize(failures)
 	p.Blocked = firstBlocker(failures)
+	p.NeedsPerson = w.needsPerson(failures)
 	if p.Failure != "" {
 		p.Failed = w.def.Version
 		p.Rebuilding = !slices.ContainsFunc(failures, func(f supervisor.Failure) bool { return !errors.Is(f.Err, errRebuilding) })
 	}
 	return p, loaded
+}
+
+func (w *worker) needsPerson(failures []supervisor.Failure) bool {
+	return slices.ContainsFunc(failures, func(f supervisor.Failure) bool {
+		return !errors.Is(f.Err, errRebuilding) && tablejob.NeedsPerson(w.job, f)
+	})
 }
 
 // keepSaving saves the progress while it changes. An idle ingestion sleeps, since waking up is all that it would cost.

@@ -457,7 +457,9 @@ func TestPublishingATableDoesNotPublishItsOldTable(t *testing.T) {
 		err = r.tables.Scans.Scan(analyst, flightrpc.Scan{Op: flightrpc.OpScan, Bucket: protocol.Bucket{Table: 1}}, nil)
 		require.Equal(t, tableservice.Denied, tableservice.KindOf(err), err)
 
-		require.Equal(t, []string{`[1,"secret"]`}, r.lines(old))
+		counted, err := r.tables.Plans.Count(r.ctx, old, flightrpc.Selection{})
+		require.NoError(t, err)
+		require.EqualValues(t, 1, counted.Rows)
 		r.node.Jump(25 * time.Hour)
 		r.pass(2 * time.Minute)
 		require.Equal(t, []string{"default.public", "default.t"}, r.node.Catalog.Names(""))

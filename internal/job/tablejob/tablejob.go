@@ -122,6 +122,14 @@ func IsTransient(err error) bool {
 	return true
 }
 
+// longFailure is how long a failure that may pass has to last before it needs a person.
+const longFailure = 5 * time.Minute
+
+// NeedsPerson reports whether a job's failure will probably not end by itself, so that reads of its tables must fail.
+func NeedsPerson(job *supervisor.Job, f supervisor.Failure) bool {
+	return !IsTransient(f.Err) || job.Now().Sub(f.Since) >= longFailure
+}
+
 type lastingError struct{ error }
 
 func (l lastingError) Unwrap() error { return l.error }

@@ -31,7 +31,7 @@ func (s *Service) AlterAsWritten(ctx context.Context, body protocol.AlterView, w
 type replaceFunc func(context.Context, replacement) error
 
 func (s *Service) alter(ctx context.Context, body protocol.AlterView, written string, dialect json.RawMessage, replace replaceFunc) (*protocol.View, error) {
-	if body.Query == "" && body.PrimaryKey == nil && body.Buckets == 0 && !body.Rebuild {
+	if body.Query == "" && body.PrimaryKey == nil && body.Buckets == 0 && body.KeepExpired == nil && !body.Rebuild {
 		return s.alterInterval(ctx, body)
 	}
 	var next *replacement
@@ -58,7 +58,7 @@ func (s *Service) alter(ctx context.Context, body protocol.AlterView, written st
 	if err != nil {
 		return nil, err
 	}
-	result.Next = next.def.describe(t.Name, protocol.Options{Buckets: cmp.Or(next.buckets, t.Buckets), Lake: t.Options.Lake})
+	result.Next = s.definitions.describe(next.def, t.Name, protocol.Options{Buckets: cmp.Or(next.buckets, t.Buckets), Lake: t.Options.Lake})
 	return result, nil
 }
 
@@ -81,14 +81,17 @@ func (s *Service) planAlteration(ctx context.Context, body protocol.AlterView, w
 	}
 	isRepeated := body.Query == old.Query && !body.AllowLoss // as by a script that deploys every view again
 	keepsQuery := (body.Query == "" || isRepeated) && body.PrimaryKey == nil && s.definitions.replacedSource(old) == ""
-	inherits := outlives && keepsQuery && !body.Rebuild
+	dropsExpired := body.KeepExpired != nil && !*body.KeepExpired
+	inherits := outlives && keepsQuery && !body.Rebuild && !dropsExpired
 	if outlives && !inherits && !body.AllowLoss {
 		return nil, refuseLoss(t.Name)
 	}
 	d := &definition{
 		Query: cmp.Or(body.Query, old.Query), PrimaryKey: old.PrimaryKey, IntervalMs: cmp.Or(body.IntervalMs, old.IntervalMs),
 		Creator: old.Creator, NullKeys: old.NullKeys && keepsQuery, FormerSources: old.allSources(),
+		DropsExpired: !s.definitions.keepsExpired(old), ChoseExpiry: old.ChoseExpiry,
 	}
+	d.setExpiry(body.KeepExpired)
 	d.setText(written, dialect)
 	if d.Query == old.Query && written == "" {
 		d.Written = old.Written
@@ -117,6 +120,9 @@ func (s *Service) planAlteration(ctx context.Context, body protocol.AlterView, w
 	case inherits && !d.canInherit(old):
 		return nil, invalid("view %q needs another plan first; see 'tidemark view describe %[1]s --wait'", t.Name)
 	}
+	if err := s.definitions.settleExpiry(t.Name, old, d, body); err != nil {
+		return nil, err
+	}
 	buckets, err := bucketsFor(d, body.Buckets)
 	if err != nil {
 		return nil, err
@@ -142,6 +148,8 @@ func (s *Service) checkUndoesNothing(t *tablecatalog.Table, old *definition, bod
 		setting = "creator"
 	case body.PrimaryKey == nil && !slices.Equal(next.PrimaryKey, old.PrimaryKey):
 		setting = "primary key"
+	case body.KeepExpired == nil && s.definitions.keepsExpired(&next) && !s.definitions.keepsExpired(old):
+		setting = "choice about expired rows"
 	case body.IntervalMs == 0 && next.IntervalMs != old.IntervalMs:
 		setting = "interval"
 	case body.Buckets == 0 && len(next.Planned.Key) > 0 && cmp.Or(shape.Buckets, t.Buckets) != t.Buckets:
@@ -169,6 +177,9 @@ func (s *Service) alterInterval(ctx context.Context, body protocol.AlterView) (*
 	}
 	if !body.DryRun {
 		return s.lifecycle.Alter(ctx, body.Name, func(v editedView) error {
+			if v.next != nil {
+				return beingBuiltError(v.table.Name)
+			}
 			v.def.IntervalMs = body.IntervalMs
 			return nil
 		})

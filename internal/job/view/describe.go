@@ -24,13 +24,17 @@ const (
 // answers lets a list ask each node once.
 type answers map[int32]answer
 
-func (d *definition) describe(name string, options protocol.Options) *protocol.View {
-	return &protocol.View{
+func (ds *definitions) describe(d *definition, name string, options protocol.Options) *protocol.View {
+	v := &protocol.View{
 		ViewSpec: protocol.ViewSpec{
 			Name: name, Query: d.Query, PrimaryKey: d.PrimaryKey, Buckets: options.Buckets, Lake: options.Lake, IntervalMs: d.interval().Milliseconds(),
 		},
 		Written: d.Written, Plan: d.Planned.ViewPlan, Creator: d.Creator.Principal, Node: supervisor.NoOwner,
 	}
+	if ds.keepsExpired(d) {
+		v.KeepExpired = new(true)
+	}
+	return v
 }
 
 // describe measures a view. asked is nil unless it is one of a list.
@@ -40,7 +44,7 @@ func (s *Service) describe(ctx context.Context, t *tablecatalog.Table, d *defini
 	if err != nil {
 		return nil, err
 	}
-	v := d.describe(t.Name, t.Options)
+	v := s.definitions.describe(d, t.Name, t.Options)
 	v.Node = s.Host.owner(state, t.ID)
 	v.Rounds = c.Rounds
 	v.RoundMs = c.RoundMs

@@ -36,6 +36,9 @@
 //
 // A view belongs to the id of its table. A new definition is thus a second view, in the staged table of a rebuild.
 //
+// A view whose log loses old rows is computed again, unless its author has chosen to keep them. If it is a log itself, that takes a
+// rebuild, so a view of a log with a retention gets a key instead.
+//
 // A plan records the keys and types of its sources, and a round that finds others starts such a rebuild. Only expiry may leave
 // totals behind, so a user's drop of a partition is first noted in the definition. Errors can quote rows, so they stay in the
 // owner's memory. SQL reads a view at its checkpoint, which also has the offsets that its source views had read.

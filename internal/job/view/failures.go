@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -41,6 +42,8 @@ type Failure struct {
 	Definition uint64 `json:"definition"`
 	// IsDenial says that the creator lacks a right. Such a reason quotes no row.
 	IsDenial bool `json:"is_denial,omitempty"`
+	// NeedsPerson is [tablejob.NeedsPerson].
+	NeedsPerson bool `json:"needs_person,omitempty"`
 }
 
 // Failures answers another node.
@@ -50,18 +53,30 @@ func (h *Host) Failures(ctx context.Context, body FailuresRequest) (Failures, er
 	}
 	result := Failures{Attempts: h.attempts.Load(), ByTable: map[meta.TableID]Failure{}}
 	for _, w := range h.workers.Workers() {
-		attempt := w.lastAttempt.Load() // first, so that the failure is not older
-		if err := w.job.Failure(supervisor.Whole); err != nil {
-			result.ByTable[w.def.table] = Failure{
-				Reason: fmt.Sprintf("%.2000s", tableservice.Message(err)), Attempt: attempt, Definition: w.def.Version,
-				IsDenial: tableservice.KindOf(err) == tableservice.Denied,
-			}
+		if failure, fails := w.reportedFailure(); fails {
+			result.ByTable[w.def.table] = failure
 		}
 		if w.def.table == body.Wake {
 			supervisor.Wake(w.wake)
 		}
 	}
 	return result, nil
+}
+
+func (w *worker) reportedFailure() (_ Failure, fails bool) {
+	attempt := w.lastAttempt.Load() // first, so that the failure is not older
+	if w.job.Failure(supervisor.Whole) == nil {
+		return Failure{}, false
+	}
+	for _, f := range w.job.Failures() {
+		if f.Part == supervisor.Whole {
+			return Failure{
+				Reason: fmt.Sprintf("%.2000s", tableservice.Message(f.Err)), Attempt: attempt, Definition: w.def.Version,
+				IsDenial: tableservice.KindOf(f.Err) == tableservice.Denied, NeedsPerson: tablejob.NeedsPerson(w.job, f),
+			}, true
+		}
+	}
+	return Failure{}, false
 }
 
 // ask returns the failures of a node, which may be this one.
@@ -95,11 +110,13 @@ type recentAnswer struct {
 	received time.Time
 }
 
-// isStopped costs a call of another node at most once in answerLife.
-func (h *Host) isStopped(ctx context.Context, owner int32, d *definition) (bool, error) {
+// failureOf costs a call of another node at most once in answerLife.
+func (h *Host) failureOf(ctx context.Context, owner int32, d *definition) (failure Failure, fails bool, _ error) {
 	if owner == h.o.NodeID {
-		w, isRunning := h.workers.Get(d.table)
-		return isRunning && w.def.Version >= d.Version && w.job.Failure(supervisor.Whole) != nil, nil
+		if w, isRunning := h.workers.Get(d.table); isRunning {
+			failure, fails = w.reportedFailure()
+		}
+		return failure, fails && failure.Definition >= d.Version, nil
 	}
 	known, _ := h.recent.LoadOrStore(owner, &recentAnswer{})
 	recent := known.(*recentAnswer)
@@ -111,6 +128,6 @@ func (h *Host) isStopped(ctx context.Context, owner int32, d *definition) (bool,
 		recent.answer.Failures, recent.answer.err = h.ask(ctx, owner, FailuresRequest{})
 		recent.received = time.Now()
 	}
-	failure, fails := recent.answer.ByTable[d.table]
-	return fails && failure.Definition >= d.Version, recent.answer.err
+	failure, fails = recent.answer.ByTable[d.table]
+	return failure, fails && failure.Definition >= d.Version, recent.answer.err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
@@ -17,6 +18,11 @@ type Reads struct {
 	definitions *definitions
 	observer    *observer
 	host        *Host
+}
+
+type placedView struct {
+	def   *definition
+	owner int32
 }
 
 // Feeds implements [tableservice.Feeder].
@@ -38,16 +44,26 @@ func (rd *Reads) Feeds(state *meta.State, t *tablecatalog.Table) []tableservice.
 		problem.DelaysNothing = true
 		stored = append(stored, problem)
 	}
-	owner := rd.host.owner(state, t.ID)
+	runs := []placedView{{d, rd.host.owner(state, t.ID)}}
+	if staged, next := rd.definitions.successor(t); next != nil && (next.IsForced || next.inherits()) { // the view waits for it
+		runs = append(runs, placedView{next, rd.host.owner(state, staged.ID)})
+	}
 	problems := func(ctx context.Context) []tableservice.Problem {
 		if d.Paused {
 			return stored
 		}
-		switch isStopped, err := rd.host.isStopped(ctx, owner, d); {
-		case err != nil:
-			return problemOf(t, "is on a node that does not answer, so it may be out of date")
-		case isStopped:
-			return problemOf(t, "is stopped, so it may be out of date")
+		for _, run := range runs {
+			failure, fails, err := rd.host.failureOf(ctx, run.owner, run.def)
+			switch {
+			case run.owner == supervisor.NoOwner:
+				return refusalOf(t, "has no node that can run it, so it may be out of date")
+			case err != nil:
+				return append(problemOf(t, "is on a node that does not answer, so it may be out of date"), stored...)
+			case fails && failure.NeedsPerson:
+				return refusalOf(t, "is stopped, so it may be out of date")
+			case fails:
+				return append(problemOf(t, "is stopped, so it may be out of date"), stored...)
+			}
 		}
 		return stored
 	}
@@ -70,6 +86,13 @@ func problemOf(t *tablecatalog.Table, state string) []tableservice.Problem {
 	return []tableservice.Problem{{Message: fmt.Sprintf("view %q %s; see 'tidemark view describe %[1]s'", t.Name, state)}}
 }
 
+// refusalOf is [problemOf] for a problem with which reads fail.
+func refusalOf(t *tablecatalog.Table, state string) []tableservice.Problem {
+	problems := problemOf(t, state)
+	problems[0].Pause = "tidemark view pause " + t.RightsNames()[0]
+	return problems
+}
+
 // storedProblem returns the one that the metadata shows, if any.
 func (rd *Reads) storedProblem(state *meta.State, t *tablecatalog.Table, d *definition) []tableservice.Problem {
 	if d.Paused {
@@ -77,7 +100,7 @@ func (rd *Reads) storedProblem(state *meta.State, t *tablecatalog.Table, d *defi
 	}
 	c, err := loadCheckpoint(state, t.ID)
 	if err != nil || !c.IsFilled {
-		return problemOf(t, "is still being filled, so it lacks rows")
+		return refusalOf(t, "is still being filled, so it lacks rows")
 	}
 	if rd.definitions.replacedSource(d) != "" {
 		return problemOf(t, "reads a view that was replaced, and is out of date until it is built anew")

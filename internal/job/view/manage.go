@@ -61,8 +61,13 @@ func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec, written s
 	}
 	d := &definition{Query: spec.Query, PrimaryKey: spec.PrimaryKey, IntervalMs: spec.IntervalMs, Creator: s.o.Identities.Identify(auth.FromContext(ctx))}
 	d.setText(written, dialect)
+	d.DropsExpired = true
+	d.setExpiry(spec.KeepExpired)
 	schema, err := s.sql.plan(ctx, name, d)
 	if err != nil {
+		return nil, table, err
+	}
+	if err := s.definitions.checkKeeps(d, spec.KeepExpired); err != nil {
 		return nil, table, err
 	}
 	table.Schema.Schema = schema
@@ -80,7 +85,7 @@ func (s *Service) Check(ctx context.Context, spec protocol.ViewSpec) (*protocol.
 	if err != nil {
 		return nil, err
 	}
-	return d.describe(table.Name, table.Options), nil
+	return s.definitions.describe(d, table.Name, table.Options), nil
 }
 
 // Create creates a view. It needs the rights to create, write and read its table, and to read its sources. Rounds have the rights that
@@ -119,7 +124,7 @@ func (s *Service) CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, w
 		}
 		return nil, err
 	}
-	created := d.describe(table.Name, t.Options)
+	created := s.definitions.describe(d, table.Name, t.Options)
 	created.State = protocol.ViewFilling
 	created.Node = s.Host.owner(s.o.Meta.View(), t.ID)
 	return created, nil
@@ -129,11 +134,16 @@ func (s *Service) CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, w
 type editedView struct {
 	table *tablecatalog.Table
 	def   *definition
+	// next is that of the view which is being built beside it, or nil. It is paused and resumed too.
+	next *definition
 }
 
 // SetPaused implements [jobs.Definition].
 func (v editedView) SetPaused(isPaused bool) (mustStore bool) {
 	v.def.Paused = isPaused
+	if v.next != nil {
+		v.next.Paused = isPaused
+	}
 	return true
 }
 
@@ -141,6 +151,11 @@ func (v editedView) SetPaused(isPaused bool) (mustStore bool) {
 func (v editedView) change() *tablecatalog.Change {
 	change := v.def.store()
 	change.Expect(v.table)
+	if v.next != nil {
+		next := v.next.store().Command
+		change.Command.ExpectKeys = append(change.Command.ExpectKeys, next.ExpectKeys...)
+		change.Command.Put = append(change.Command.Put, next.Put...)
+	}
 	return change
 }
 
@@ -156,11 +171,20 @@ func (s *Service) newLifecycle() *jobs.Lifecycle[editedView, *protocol.View] {
 
 func (s *Service) findToChange(ctx context.Context, name string) (editedView, error) {
 	t, d, err := s.definitions.find(ctx, name, auth.Alter)
-	if err == nil && t.Lifecycle.Phase.IsRebuilding() {
-		err = tableservice.Errorf(tableservice.Precondition,
-			"view %q is being built anew; wait for that, or end it with 'tidemark table rebuild %[1]s --cancel'", t.Name)
+	v := editedView{table: t, def: d}
+	if err != nil || !t.Lifecycle.Phase.IsRebuilding() {
+		return v, err
 	}
-	return editedView{table: t, def: d}, err
+	_, v.next = s.definitions.successor(t)
+	if v.next == nil {
+		return v, beingBuiltError(t.Name)
+	}
+	return v, nil
+}
+
+func beingBuiltError(name string) error {
+	return tableservice.Errorf(tableservice.Precondition,
+		"view %q is being built anew; wait for that, or end it with 'tidemark table rebuild %[1]s --cancel'", name)
 }
 
 func (s *Service) store(ctx context.Context, v editedView) error { return s.o.Commit(ctx, v.change()) }

@@ -91,6 +91,9 @@ func (ob *observer) observeSources(ctx context.Context, d *definition) (sources 
 
 // outlives is [checkpoint.Outlives], and also counts the rows that a source has lost since the checkpoint.
 func (ob *observer) outlives(d *definition, c checkpoint) bool {
+	if d.DropsExpired {
+		return false
+	}
 	if c.Outlives {
 		return true
 	}

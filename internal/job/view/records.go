@@ -45,6 +45,12 @@ type definition struct {
 	// NullKeys makes the plan take a key that allows null in the columns which tell rows apart.
 	NullKeys bool `json:"null_keys,omitempty"`
 	Paused   bool `json:"paused,omitempty"`
+	// IsForced says that the view was built because the one before it could not go on.
+	IsForced bool `json:"forced,omitempty"`
+	// DropsExpired is the opposite of [protocol.ViewSpec.KeepExpired], and ChoseExpiry says that the author has given that. Release
+	// 0.10.0 knows neither, and so its views, and those that it runs or stores again, keep everything.
+	DropsExpired bool `json:"drops_expired,omitempty"`
+	ChoseExpiry  bool `json:"chose_expiry,omitempty"`
 	// Repairs counts those of the sources, and Skips the permissions to go on without lost rows. A checkpoint repeats the counts
 	// that it has acted on.
 	Repairs int `json:"repairs,omitempty"`
@@ -102,7 +108,11 @@ func (d *definition) interval() time.Duration {
 
 // accumulates reports whether rounds read only the new rows of a source, so that the view can outlive the older ones.
 func (d *definition) accumulates(source *tablecatalog.Table) bool {
-	return !source.Keyed() && (d.Planned.Kind == protocol.PlanAdd || d.Planned.Kind == protocol.PlanAppend)
+	return !source.Keyed() && d.Planned.onlyReadsChanges()
+}
+
+func (p *planned) onlyReadsChanges() bool {
+	return p.Kind == protocol.PlanAdd || p.Kind == protocol.PlanAppend
 }
 
 // allSources returns the names of the present and the former sources.

@@ -72,6 +72,9 @@ func (rl *Relations) ReplaceRelation(ctx context.Context, name, with string) err
 		if next.plain, err = rl.deployedAgain(ctx, old.plain, next.plain); err != nil {
 			return edit, err
 		}
+		if err := rl.definitions.inheritExpiry(name, old.def, next.def); err != nil {
+			return edit, err
+		}
 		if readers, err = rl.affectedReaders(ctx, name, old, next); err != nil {
 			return edit, err
 		}

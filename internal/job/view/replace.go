@@ -64,11 +64,12 @@ func (rf *Refills) checkNotSwapped(t *tablecatalog.Table) error {
 	return nil
 }
 
-// keep resumes a view, gives it the creator and the text of a definition with the same meaning, and ends a rebuild that has others.
+// keep resumes a view, gives it the creator, the text and the options of a definition with the same meaning, and ends a rebuild that has others.
 func (rf *Refills) keep(ctx context.Context, t *tablecatalog.Table, old, d *definition) error {
 	isSame := func(other *definition) bool {
 		hasText := d.Written == other.Written && bytes.Equal(d.Dialect, other.Dialect) && reflect.DeepEqual(d.Planned.Lineage, other.Planned.Lineage)
-		return d.hasMeaningOf(other) && hasText && reflect.DeepEqual(d.Creator, other.Creator)
+		hasExpiry := d.DropsExpired == other.DropsExpired && d.ChoseExpiry == other.ChoseExpiry
+		return d.hasMeaningOf(other) && hasText && hasExpiry && reflect.DeepEqual(d.Creator, other.Creator)
 	}
 	if _, next := rf.definitions.successor(t); next == nil || !isSame(next) {
 		err := rf.o.Rebuilds.Abandon(ctx, t.ID, "the view keeps its definition")
@@ -87,6 +88,8 @@ func (rf *Refills) keep(ctx context.Context, t *tablecatalog.Table, old, d *defi
 	}
 	old.Paused = false
 	old.Creator = d.Creator
+	old.DropsExpired = d.DropsExpired
+	old.ChoseExpiry = d.ChoseExpiry
 	old.Written = d.Written
 	old.Dialect = d.Dialect
 	old.Planned.Lineage = d.Planned.Lineage

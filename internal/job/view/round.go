@@ -222,6 +222,7 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	d := &definition{
 		Query: w.def.Query, PrimaryKey: w.def.PrimaryKey, IntervalMs: w.def.IntervalMs, Creator: w.def.Creator, NullKeys: nullKeys,
 		FormerSources: w.def.allSources(), Written: w.def.Written, Dialect: w.def.Dialect,
+		DropsExpired: w.def.DropsExpired || !w.def.Planned.onlyReadsChanges(), ChoseExpiry: w.def.ChoseExpiry, IsForced: !isStaged || w.def.IsForced,
 	}
 	if inherits {
 		d.inheritFrom(w.def)

@@ -35,6 +35,8 @@ type situation struct {
 	sources map[string]observed
 	// unseen is how long ago the view was last known to have all rows.
 	unseen time.Duration
+	// hasExpired says that the view has rows which it should have dropped, because a node of release 0.10.0 has run it.
+	hasExpired bool
 	// sliceRows bounds the new rows of a log in one round.
 	sliceRows int64
 }
@@ -49,6 +51,9 @@ func (s situation) step() step {
 	p.next.Skips = s.def.Skips
 	if s.last.Repairs != s.def.Repairs {
 		p.restart = "a source was repaired"
+	}
+	if s.hasExpired {
+		p.restart = "it has rows that have expired"
 	}
 	for b, now := range s.view.Buckets {
 		was := s.last.View.Buckets[b]
@@ -147,15 +152,26 @@ func (s situation) dropBucket(p *step, name string, now observed, id meta.Bucket
 		return
 	}
 	p.isDue = true
-	p.next.Outlives = p.next.Outlives || before.End > 0
+	if before.End > 0 {
+		s.expire(p, name)
+	}
 	if !s.last.IsHeld && retentionMs > 0 && s.unseen.Milliseconds() >= retentionMs { // it may have got rows since
 		s.lose(p, name)
 	}
 }
 
-// lose notes lost rows, unless a user has accepted that, or the view was never complete.
+// expire notes that a log has lost rows which the view has read.
+func (s situation) expire(p *step, name string) {
+	if s.def.DropsExpired {
+		p.restart = fmt.Sprintf("its source %q has lost old rows", name)
+		return
+	}
+	p.next.Outlives = true
+}
+
+// lose notes lost rows that the view should keep, unless a user has accepted that, or the view was never complete.
 func (s situation) lose(p *step, name string) {
-	if s.last.IsFilled && s.last.Skips == s.def.Skips {
+	if !s.def.DropsExpired && s.last.IsFilled && s.last.Skips == s.def.Skips {
 		p.lost = name
 	}
 }
@@ -170,7 +186,9 @@ func (s situation) takeSlice(p *step, name string, was position, now observed) {
 		before, after := was.Buckets[b], now.Buckets[b]
 		if after.Start > before.Start {
 			p.isDue = true
-			p.next.Outlives = p.next.Outlives || before.End > before.Start
+			if before.End > before.Start {
+				s.expire(p, name)
+			}
 		}
 		if after.Start > before.End {
 			s.lose(p, name)

@@ -67,6 +67,33 @@ func TestAStepFollowsWhatHasHappenedToASource(t *testing.T) {
 	}
 }
 
+func TestAViewThatKeepsNothingExpiredIsComputedAgainAndNeverStops(t *testing.T) {
+	var log meta.TableKind
+	was := partitions(span{End: 10})
+	for name, c := range map[string]struct {
+		now      position
+		restarts bool
+	}{
+		"new rows":            {partitions(span{End: 12}), false},
+		"read rows expire":    {partitions(span{Start: 1, End: 10}), true},
+		"unread rows expire":  {partitions(span{Start: 11, End: 11}), true},
+		"a new bucket is cut": {partitions(span{End: 10}, span{Start: 1, End: 1}), false},
+		"a partition expires": {partitions(), true},
+	} {
+		s := between(protocol.PlanAdd, log, was, c.now)
+		s.def.DropsExpired = true
+		s.sources["t"].table.Options.RetentionMs = time.Hour.Milliseconds()
+		p := s.step()
+		require.Equal(t, c.restarts, p.restart != "", name)
+		require.True(t, p.isDue, name)
+		require.False(t, p.next.Outlives, name)
+		require.Empty(t, p.lost, name)
+	}
+	s := between(protocol.PlanAdd, log, was, was)
+	s.hasExpired = true
+	require.NotEmpty(t, s.step().restart, "after a node of the last release has run it")
+}
+
 func TestAnExpiredPartitionMayHaveHadUnreadRowsOnlyAfterALongAbsence(t *testing.T) {
 	var log meta.TableKind
 	s := between(protocol.PlanAdd, log, partitions(span{End: 10}), partitions())

@@ -34,6 +34,8 @@ type task struct {
 	// For opPlan, whose document is a [planned] with the query and the dialect to store, and whose schema is the view's.
 	PrimaryKey []string `json:"primary_key,omitempty"`
 	NullKeys   bool     `json:"null_keys,omitempty"`
+	// DropsExpired asks for a plan that can remove rows, if the source has a retention.
+	DropsExpired bool `json:"drops_expired,omitempty"`
 	// InheritedColumns asks for the program of an heir, and Program is then the former view's. A star then stands for these columns of each source.
 	InheritedColumns map[string][]string `json:"inherited_columns,omitempty"`
 	// AllowsUnions is always set, for a plan that is forwarded to a node of release 0.10.0. Without it, that gives a UNION ALL the plan full.
@@ -168,6 +170,7 @@ func (sw *sqlWorkers) plan(ctx context.Context, name string, d *definition) (*ar
 	planning := d.withText(task{Op: opPlan, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns})
 	planning.ProposedView = d.proposedView
 	planning.AllowsUnions = true
+	planning.DropsExpired = d.DropsExpired
 	if d.inheritedColumns != nil {
 		_, former, err := sw.definitions.lookUp(name)
 		if err != nil {

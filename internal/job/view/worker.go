@@ -257,6 +257,7 @@ func (w *worker) look(ctx context.Context) (s situation, isReady bool, err error
 	if s.sources, isReady, err = w.observer.observeSources(ctx, w.def); err != nil {
 		return s, false, err
 	}
+	s.hasExpired = s.last.Outlives && w.def.DropsExpired
 	s.last.Outlives = w.observer.outlives(w.def, s.last)
 	if err := w.followRebuilds(ctx, &s); err != nil {
 		return s, false, err

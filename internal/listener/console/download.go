@@ -66,6 +66,9 @@ func (r *request) downloadTable() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := r.node.Tables.Feeds.CheckRead(r.ctx, r.name, nil, ""); err != nil {
+		return nil, err
+	}
 	if r.query.Has("key") {
 		return nil, d.finish(r.lookup(func(rows arrow.RecordBatch) error {
 			if err := d.Begin(rows.Schema()); err != nil {

@@ -75,7 +75,9 @@ func (r *request) getRows() (any, error) {
 	}
 	g, selection := &grid{Rows: [][]*string{}, From: max(from, 0), skip: max(from, 0)}, r.selection()
 	ctx, warnings := warning.Collect(r.ctx)
-	r.node.Tables.Feeds.Warn(ctx, t.Name, selection.Columns, selection.Filter)
+	if err := r.node.Tables.Feeds.CheckRead(ctx, t.Name, selection.Columns, selection.Filter); err != nil {
+		return nil, err
+	}
 	g.Warnings = warnings.Take()
 	if r.query.Has("key") {
 		return g, r.lookup(func(rows arrow.RecordBatch) error {

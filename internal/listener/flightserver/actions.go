@@ -160,7 +160,7 @@ func (s *service) DoAction(request *flight.Action, stream flight.FlightService_D
 	}
 	ctx, cancel := context.WithTimeout(stream.Context(), flightrpc.ActionTimeout(request.Type))
 	defer cancel()
-	ctx, warnings := warning.Collect(ctx)
+	ctx, warnings := warning.Collect(withStaleReads(ctx))
 	result, err := a.run(ctx, request.Body)
 	s.reportIndex(ctx)
 	if err != nil {

@@ -61,13 +61,15 @@ func (s *service) DoExchange(stream flight.FlightService_DoExchangeServer) error
 		if command.Bucket != nil {
 			_ = json.Unmarshal(batch.metadata, &asked) // clients may send any metadata
 		}
+		reading, warnings := warning.Collect(withStaleReads(ctx))
+		if err := lookup.CheckRead(reading, nil); err != nil {
+			return err
+		}
 		found, err := lookup.Find(ctx, batch.rows, asked.MaxBytes)
 		if err != nil {
 			return err
 		}
 		batch.release()
-		reading, warnings := warning.Collect(ctx)
-		lookup.Warn(reading, nil)
 		return sendFound(ctx, stream, found, flightrpc.WithWarnings(nil, warnings.Take()))
 	})
 }

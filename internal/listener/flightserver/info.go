@@ -2,8 +2,10 @@ package flightserver
 
 import (
 	"context"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow/flight"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
@@ -35,8 +37,15 @@ func (s *service) plan(ctx context.Context, descriptor *flight.FlightDescriptor)
 	if read.StoredBatches {
 		p.KeepStoredBatches()
 	}
-	s.o.Tables.Feeds.Warn(ctx, name, arrowcast.Names(p.Schema), read.Filter)
-	return p, nil
+	return p, s.o.Tables.Feeds.CheckRead(withStaleReads(ctx), name, arrowcast.Names(p.Schema), read.Filter)
+}
+
+// withStaleReads applies the caller's [flightrpc.StaleReadsHeader].
+func withStaleReads(ctx context.Context) context.Context {
+	if slices.Contains(metadata.ValueFromIncomingContext(ctx, flightrpc.StaleReadsHeader), "true") {
+		return tableservice.WithStaleReads(ctx)
+	}
+	return ctx
 }
 
 func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.SchemaResult, error) {
@@ -44,7 +53,7 @@ func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescri
 		schema, err := s.sql.Calls().GetSchema(ctx, descriptor)
 		return schema, withoutRedirect(err)
 	}
-	p, err := s.plan(ctx, descriptor)
+	p, err := s.plan(tableservice.WithStaleReads(ctx), descriptor) // it reads no rows
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ import (
 const maxLookupBytes = 16 << 20
 
 // lookupParameters are all that a lookup takes. Another would look like a condition, and be none.
-var lookupParameters = []string{"key", "format", "numbers", "token"}
+var lookupParameters = []string{"key", "format", "numbers", "stale_reads", "token"}
 
 // getRows looks up a primary key, or its first columns. The parameter key is given once for each.
 func (r *request) getRows() error {
@@ -71,7 +71,16 @@ func (r *request) lookUp(ctx context.Context, out *output) (tableservice.Found, 
 	if err := lookup.MatchKeys(key.Schema()); err != nil {
 		return tableservice.Found{}, err
 	}
-	lookup.Warn(ctx, nil)
+	switch r.query.Get("stale_reads") {
+	case "true":
+		ctx = tableservice.WithStaleReads(ctx)
+	case "", "false":
+	default:
+		return tableservice.Found{}, invalid("stale_reads is true or false")
+	}
+	if err := lookup.CheckRead(ctx, nil); err != nil {
+		return tableservice.Found{}, err
+	}
 	return lookup.Find(ctx, key, maxLookupBytes)
 }
 

@@ -27,8 +27,10 @@ type Options struct {
 	Tables lakestate.Source
 	// Refresh returns once a table's lake has what was acknowledged before the call, and Tables knows that.
 	Refresh func(ctx context.Context, name string) error
-	// CountLoad is called for each load of a table. It is late if Refresh has failed or taken too long.
+	// CountLoad is called for each load of a table. It is late, and refused, if Refresh has failed or taken too long.
 	CountLoad func(late bool)
+	// Now is the clock by which snapshots are dated.
+	Now func() time.Time
 	// StoreURL is that of the object store. Engines are told its endpoint and region, never the node's credentials.
 	StoreURL string
 	// Vendor may be nil.
@@ -114,6 +116,7 @@ func (c catalog) handle(serve func(catalog, *http.Request) (any, error)) http.Ha
 		case errors.Is(err, errBadRequest):
 			WriteError(w, http.StatusBadRequest, err.Error())
 		case err != nil:
+			w.Header().Set("Retry-After", "1")
 			WriteError(w, http.StatusServiceUnavailable, err.Error())
 		case r.Method == http.MethodHead:
 			w.WriteHeader(http.StatusNoContent)

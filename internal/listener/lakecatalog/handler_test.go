@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -45,6 +46,7 @@ func serve(o Options, session *auth.Session, request string, header ...string) *
 	if o.Refresh == nil {
 		o.Refresh = func(context.Context, string) error { return nil }
 	}
+	o.Now = time.Now
 	if o.CountLoad == nil {
 		o.CountLoad = func(bool) {}
 	}

@@ -10,15 +10,13 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/lakestate"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
 // refreshTimeout is how long a load waits for the rows that the lake lacks.
-const refreshTimeout = 5 * time.Second
-
-// LateHeader is "true" in the answer to a load that may lack rows which were acknowledged before it.
-const LateHeader = "Tidemark-Late"
+const refreshTimeout = 15 * time.Second
 
 // authorizedName returns the table of a request. It is called before the lookup, so that a refusal does not tell whether the
 // table exists.
@@ -49,16 +47,17 @@ func (c catalog) loadTable(r *http.Request) (any, error) {
 		return nil, fmt.Errorf("%w: snapshots is all or refs", errBadRequest)
 	}
 	refsOnly := snapshots == "refs"
-	late := !c.refresh(r.Context(), name)
+	arrived := c.o.Now()
+	outdated := c.refresh(r.Context(), name)
 	t, err := c.o.Tables.Find(name)
 	if err != nil {
 		return nil, err
 	}
-	result := response{header: http.Header{}}
-	c.o.CountLoad(late)
-	if late {
-		result.header.Set(LateHeader, "true")
+	c.o.CountLoad(outdated != nil)
+	if outdated != nil {
+		return nil, outdated
 	}
+	result := response{header: http.Header{}}
 	body := object{"metadata-location": t.Location, "config": object{}}
 	if c.delegates(r) { // without an ETag, by which an engine would keep credentials that have expired
 		if err := c.addCredentials(r, body, t); err != nil {
@@ -71,16 +70,25 @@ func (c catalog) loadTable(r *http.Request) (any, error) {
 			return result, nil
 		}
 	}
-	body["metadata"], err = c.metadata(r, t, refsOnly)
+	body["metadata"], err = c.metadata(r, t, refsOnly, arrived)
 	result.body = body
 	return result, err
 }
 
-// refresh reports whether the lake has all that was acknowledged before the load. The table's status says why not.
-func (c catalog) refresh(ctx context.Context, name string) bool {
+// refresh fails unless the lake has all that was acknowledged before the load.
+func (c catalog) refresh(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
-	return c.o.Refresh(ctx, name) == nil
+	err := c.o.Refresh(ctx, name)
+	const remedy = "To give engines the last snapshot instead, run 'tidemark table alter %[1]s --lake-stale-reads'"
+	switch {
+	case err == nil:
+		return nil
+	case flightrpc.HasReason(err, flightrpc.ReasonOutdated):
+		return fmt.Errorf("%[2]v. "+remedy, name, err)
+	}
+	// The cause may name objects of the store, which the table's status shows.
+	return fmt.Errorf("the lake of table %[1]q is behind, and cannot catch up at the moment; try again, or see 'tidemark table describe %[1]s'. "+remedy, name)
 }
 
 func hasTag(r *http.Request, tag string) bool {
@@ -100,7 +108,7 @@ func headerList(r *http.Request, name string) (items []string) {
 	return items
 }
 
-func (c catalog) metadata(r *http.Request, t lakestate.Table, refsOnly bool) (json.RawMessage, error) {
+func (c catalog) metadata(r *http.Request, t lakestate.Table, refsOnly bool, arrived time.Time) (json.RawMessage, error) {
 	text, err := c.o.Tables.Metadata(r.Context(), t)
 	if err != nil {
 		return nil, fmt.Errorf("reading the metadata of %s: %w", t.Name, err)
@@ -108,8 +116,8 @@ func (c catalog) metadata(r *http.Request, t lakestate.Table, refsOnly bool) (js
 	if refsOnly {
 		text, err = withCurrentSnapshotOnly(text)
 	}
-	if err == nil && needsExpiredSnapshot(r) {
-		text, err = withExpiredSnapshot(text, t.Root)
+	if err == nil && isDuckDB(r) {
+		text, err = forDuckDB(text, t, arrived)
 	}
 	if err != nil || !json.Valid(text) {
 		return nil, fmt.Errorf("%s is damaged", t.Location)

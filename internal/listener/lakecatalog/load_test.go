@@ -2,11 +2,13 @@ package lakecatalog
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -30,7 +32,7 @@ func (c *committingTables) Find(name string) (lakestate.Table, error) {
 
 func (c *committingTables) Metadata(context.Context, lakestate.Table) ([]byte, error) {
 	c.reads++
-	return []byte(`{"snapshot-log":[1,2],"snapshots":[{"snapshot-id":1},{"snapshot-id":9007199254740993}]}`), nil
+	return []byte(`{"snapshot-log":[{"snapshot-id":1,"timestamp-ms":5}],"snapshots":[{"snapshot-id":1},{"snapshot-id":9007199254740993}]}`), nil
 }
 
 func (c *committingTables) options() Options {
@@ -61,7 +63,7 @@ func TestALoadCommitsFirstAndIsNotSentAgainWhileNothingChanges(t *testing.T) {
 
 func TestSnapshotsRefsLeavesOutAllButTheCurrentSnapshot(t *testing.T) {
 	options := (&committingTables{}).options()
-	require.Contains(t, serve(options, nil, orders+"?snapshots=refs").Body.String(), `{"snapshot-log":[1,2],"snapshots":[{"snapshot-id":9007199254740993}]}`)
+	require.Contains(t, serve(options, nil, orders+"?snapshots=refs").Body.String(), `{"snapshot-log":[{"snapshot-id":1,"timestamp-ms":5}],"snapshots":[{"snapshot-id":9007199254740993}]}`)
 	require.Contains(t, serve(options, nil, orders+"?snapshots=all").Body.String(), `{"snapshot-id":1}`)
 	require.Equal(t, http.StatusBadRequest, serve(options, nil, orders+"?snapshots=some").Code)
 }
@@ -70,22 +72,46 @@ func TestOnlyDuckDBIsToldOfASnapshotThatStandsForTheExpiredOnes(t *testing.T) {
 	options := (&committingTables{}).options()
 	require.NotContains(t, serve(options, nil, orders, "User-Agent", "PyIceberg/0.12.0").Body.String(), expiredList)
 	body := serve(options, nil, orders, "User-Agent", "duckdb/v1.5.5(linux_amd64)").Body.String()
-	require.Contains(t, body, `"snapshot-log":[{"snapshot-id":1,"timestamp-ms":1},1,2],"snapshots":[{"manifest-list":"s3://b/orders/metadata/`+expiredList)
+	require.Contains(t, body, `"snapshot-log":[{"snapshot-id":1,"timestamp-ms":1},{"snapshot-id":1,"timestamp-ms":5}],"snapshots":[{"manifest-list":"s3://b/orders/metadata/`+expiredList)
 	require.Contains(t, body, `{"snapshot-id":9007199254740993}]`)
 }
 
-func TestALoadThatWaitsTooLongGetsTheLastSnapshotAndIsCounted(t *testing.T) {
+func TestDuckDBFindsTheSnapshotsOfTheLastSecondsBeforeItsStatement(t *testing.T) {
+	const metadata = `{"snapshots":[],"snapshot-log":[{"snapshot-id":2,"timestamp-ms":500},{"snapshot-id":3,"timestamp-ms":700},
+		{"snapshot-id":4,"timestamp-ms":9000},{"snapshot-id":9007199254740993,"timestamp-ms":21500}]}`
+	logOf := func(table lakestate.Table, arrived time.Time) (times []int64) {
+		text, err := forDuckDB([]byte(metadata), table, arrived)
+		require.NoError(t, err)
+		require.Contains(t, string(text), "9007199254740993")
+		var parsed struct {
+			Log []struct {
+				Ms int64 `json:"timestamp-ms"`
+			} `json:"snapshot-log"`
+		}
+		require.NoError(t, json.Unmarshal(text, &parsed))
+		for _, entry := range parsed.Log[1:] {
+			times = append(times, entry.Ms)
+		}
+		return times
+	}
+	require.Equal(t, []int64{500, 700, 1000, 1001}, logOf(lakestate.Table{}, time.UnixMilli(1000).Add(statementAge)))
+	require.Equal(t, []int64{500, 501, 502, 503}, logOf(lakestate.Table{}, time.UnixMilli(0).Add(statementAge)))
+	require.Equal(t, []int64{500, 700, 9000, 21500}, logOf(lakestate.Table{HasStaleReads: true}, time.UnixMilli(21000)))
+}
+
+func TestALoadThatWaitsTooLongIsRefusedAndCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var counted []bool
 		options := Options{Tables: fixedTables{}, CountLoad: func(late bool) { counted = append(counted, late) }}
-		require.Empty(t, serve(options, nil, orders).Header().Get(LateHeader))
+		require.Equal(t, http.StatusOK, serve(options, nil, orders).Code)
 		options.Refresh = func(ctx context.Context, _ string) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}
 		late := serve(options, nil, orders)
-		require.Equal(t, http.StatusOK, late.Code)
-		require.Equal(t, "true", late.Header().Get(LateHeader))
+		require.Equal(t, http.StatusServiceUnavailable, late.Code)
+		require.NotEmpty(t, late.Header().Get("Retry-After"))
+		require.Contains(t, late.Body.String(), "--lake-stale-reads")
 		require.Equal(t, []bool{false, true}, counted)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -115,10 +116,13 @@ func (c *session) startSelection(r *rows, st *statement, values []pgtypes.Value)
 	if c.settings.values["whole_transactions"] != "on" {
 		r.call.ctx = sqlserver.WithNewestRows(r.call.ctx)
 	}
+	if c.settings.values["stale_reads"] == "on" {
+		r.call.ctx = tableservice.WithStaleReads(r.call.ctx)
+	}
 	if s.IsOrdered() {
-		isAnswered := c.startOrdered(r, s, row)
+		isAnswered, err := c.startOrdered(r, s, row)
 		if isSmall(r.batches...) {
-			return isAnswered, nil
+			return isAnswered, err
 		}
 		return true, r.reserve()
 	}
@@ -148,16 +152,16 @@ func (c *session) startSelection(r *rows, st *statement, values []pgtypes.Value)
 }
 
 // startOrdered reports false if the query needs a worker.
-func (c *session) startOrdered(r *rows, s *selection, parameters arrow.RecordBatch) (isAnswered bool) {
+func (c *session) startOrdered(r *rows, s *selection, parameters arrow.RecordBatch) (isAnswered bool, _ error) {
 	nulls := sqlserver.NullsLastWithWarning
 	if c.settings.values[postgresSemantics] == "on" {
 		nulls = sqlserver.NullsFirst
 	}
-	sorted := s.Sort(r.call.ctx, parameters, nulls)
+	sorted, err := s.Sort(r.call.ctx, parameters, nulls)
 	if sorted != nil {
 		r.hold(sorted)
 	}
-	return sorted != nil
+	return sorted != nil, err
 }
 
 // qualify returns a statement in which the table at an index has its schema, if that is not the default one. A worker

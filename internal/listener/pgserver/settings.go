@@ -74,6 +74,7 @@ var knownSettings = map[string]setting{
 	"server_version_num":                  {initial: "150000"},
 	"ssl_renegotiation_limit":             {initial: "0", accepted: oneOf("0")}, // Npgsql 4 sends it over TLS
 	skipConstraints:                       {initial: "off", accepted: boolean},
+	"stale_reads":                         {initial: "off", accepted: boolean},
 	"statement_timeout":                   {initial: "0", accepted: anything},
 	transactionIsolation:                  {initial: readCommitted, accepted: levels},
 	"transaction_read_only":               {initial: "off", accepted: boolean},
@@ -93,7 +94,7 @@ const (
 	readCommitted        = "read committed"
 	transactionIsolation = "transaction_isolation"
 	defaultIsolation     = "default_transaction_isolation"
-	// PostgreSQL lacks these three settings, and cut_nanoseconds and whole_transactions. Workers read all but the first two.
+	// PostgreSQL lacks these three settings, and cut_nanoseconds, stale_reads and whole_transactions. Workers read all but the first two.
 	autocommitWrites  = "autocommit_writes"
 	skipConstraints   = "skip_constraints"
 	postgresSemantics = "postgres_semantics"

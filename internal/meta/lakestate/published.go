@@ -19,6 +19,8 @@ type Table struct {
 	Key, Location string
 	// Root is the URI below which all its files are, without a final slash.
 	Root string
+	// HasStaleReads says that a load commits no rows.
+	HasStaleReads bool
 }
 
 // Source finds the Iceberg tables that the catalog serves and the publisher announces.

@@ -44,7 +44,7 @@ func Lakes(registry prometheus.Registerer, states func() []LakeState) {
 func LakeLoads(registry prometheus.Registerer) func(late bool) {
 	f := factory{registry, "lake"}
 	all := f.counter("loads_total", "Loads of a table from this node's Iceberg catalog.")
-	lateLoads := f.counter("late_loads_total", "Loads that got the last snapshot, because committing new rows failed or took over 5 s.")
+	lateLoads := f.counter("late_loads_total", "Loads that were refused, because the lake could not catch up within 15 s, or a job of the table needs a person.")
 	return func(late bool) {
 		all.Inc()
 		if late {

@@ -57,6 +57,9 @@ var failureKinds = map[string]tableservice.Kind{
 }
 
 func (f failure) err(tooLarge error) error {
+	if f.Kind == "OutdatedError" {
+		return tableservice.Outdated(fmt.Sprintf("%.4000s", f.Message))
+	}
 	if f.Kind == "MemoryError" {
 		return tooLarge
 	}

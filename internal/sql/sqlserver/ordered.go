@@ -130,36 +130,36 @@ func (o *ordered) boundFilter(values arrow.RecordBatch) string {
 }
 
 // resultFor is [ordered.result] with the parameters of a handle. o may be nil.
-func (o *ordered) resultFor(ctx context.Context, h handle) arrow.RecordBatch {
+func (o *ordered) resultFor(ctx context.Context, h handle) (arrow.RecordBatch, error) {
 	if o == nil {
-		return nil
+		return nil, nil
 	}
 	hasSurplusValues := len(o.statement.parameters) == 0 && h.Parameters != nil
 	if hasSurplusValues || o.statement.bind(h) != nil {
-		return nil
+		return nil, nil
 	}
 	return o.result(ctx, o.statement.where, NullsLast)
 }
 
 // result returns nil if a worker must answer. where is the filter with the values of its parameters, or nil.
-func (o *ordered) result(ctx context.Context, where *filter.Expr, nulls DescendingNulls) arrow.RecordBatch {
+func (o *ordered) result(ctx context.Context, where *filter.Expr, nulls DescendingNulls) (arrow.RecordBatch, error) {
 	st := o.statement
 	selection := flightrpc.Selection{Columns: arrowcast.Names(o.read)}
 	if where != nil {
 		if slices.ContainsFunc(where.Comparisons(), o.mayWarnOf) {
-			return nil
+			return nil, nil
 		}
 		selection.Filter = where.String()
 	}
 	rows, err := o.readAll(ctx, selection)
 	if err != nil {
-		return nil
+		return nil, nil
 	}
 	keys := slices.Clone(o.keys)
 	meetsNull := false
 	for i, key := range keys {
 		if mayMisorderNumbers(key.Values(rows)) {
-			return nil
+			return nil, nil
 		}
 		if key.IsDescending && !key.NullsFirst && !key.NullsLast {
 			keys[i].NullsFirst = nulls == NullsFirst
@@ -173,13 +173,15 @@ func (o *ordered) result(ctx context.Context, where *filter.Expr, nulls Descendi
 	}
 	rows, err = arrowcast.Take(rows, indices)
 	if err != nil {
-		return nil
+		return nil, nil
 	}
-	o.server.tables.Feeds.Warn(ctx, st.Table, selection.Columns, selection.Filter)
+	if err := o.server.tables.Feeds.CheckRead(ctx, st.Table, selection.Columns, selection.Filter); err != nil {
+		return nil, err
+	}
 	if meetsNull && nulls == NullsLastWithWarning {
 		warning.Add(ctx, nullsWarning)
 	}
-	return st.projection.Apply(rows)
+	return st.projection.Apply(rows), nil
 }
 
 // mayWarnOf reports whether a worker may warn of a comparison, or refuse the values of its column.

@@ -47,10 +47,14 @@ func (s *Server) run(ctx context.Context, h handle, out Output) error {
 		return err
 	}
 	if beyond != nil {
-		if rows := beyond.ordered.resultFor(ctx, h); rows != nil {
+		rows, err := beyond.ordered.resultFor(ctx, h)
+		if err != nil {
+			return err
+		}
+		if rows != nil {
 			return sendAsWorker(ctx, rows, out)
 		}
-		err := s.runInWorker(ctx, h, out)
+		err = s.runInWorker(ctx, h, out)
 		if st == nil || !hasNoWorker(err) {
 			return beyond.refusal(err)
 		}
@@ -85,9 +89,9 @@ func (s *Server) atWholeTransactions(ctx context.Context, table string, selectio
 	return selection, err
 }
 
-// warn adds the warnings about the table of a statement.
-func (s *Server) warn(ctx context.Context, st *statement, filter string) {
-	s.tables.Feeds.Warn(ctx, st.Table, append([]string{}, st.projection.Columns...), filter)
+// checkRead is [tableservice.Feeds.CheckRead] for the table of a statement.
+func (s *Server) checkRead(ctx context.Context, st *statement, filter string) error {
+	return s.tables.Feeds.CheckRead(ctx, st.Table, append([]string{}, st.projection.Columns...), filter)
 }
 
 func (s *Server) sendRow(ctx context.Context, st *statement, selection flightrpc.Selection, out Output) error {
@@ -102,7 +106,9 @@ func (s *Server) sendRow(ctx context.Context, st *statement, selection flightrpc
 			return err
 		}
 		count = counted.Rows
-		s.warn(ctx, st, selection.Filter)
+		if err := s.checkRead(ctx, st, selection.Filter); err != nil {
+			return err
+		}
 	}
 	if err := out.Begin(st.projection.Schema); err != nil || (st.Limit != nil && *st.Limit == 0) {
 		return err
@@ -126,7 +132,9 @@ func (s *Server) sendRows(ctx context.Context, st *statement, selection flightrp
 	if !plan.Table.Schema().Equal(st.table) {
 		return tableservice.Errorf(tableservice.Aborted, "the columns of %s have changed; run the query again", st.Table)
 	}
-	s.warn(ctx, st, selection.Filter)
+	if err := s.checkRead(ctx, st, selection.Filter); err != nil {
+		return err
+	}
 	send, err := toClientTypes(ctx, plan.Schema, func(rows arrow.RecordBatch) error { return out.Send(st.projection.Apply(rows)) })
 	if err != nil {
 		return err

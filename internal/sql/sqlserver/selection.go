@@ -136,6 +136,9 @@ func (s *Selection) Find(ctx context.Context, key arrow.RecordBatch) (arrow.Reco
 	if s.server.tables.Catalog.IsSourceDropped(s.statement.Table) {
 		return nil, tableservice.ErrSchemaChanged
 	}
+	if err := s.lookup.CheckRead(ctx, append([]string{}, s.statement.projection.Columns...)); err != nil {
+		return nil, err
+	}
 	found, err := s.lookup.Find(ctx, key, 0)
 	if err != nil {
 		return nil, err
@@ -143,7 +146,6 @@ func (s *Selection) Find(ctx context.Context, key arrow.RecordBatch) (arrow.Reco
 	if found.Release != nil {
 		defer found.Release()
 	}
-	s.lookup.Warn(ctx, append([]string{}, s.statement.projection.Columns...))
 	warning.AddAll(ctx, s.keyWarnings(key))
 	return s.statement.projection.Apply(found.Rows), nil
 }
@@ -152,10 +154,10 @@ func (s *Selection) Find(ctx context.Context, key arrow.RecordBatch) (arrow.Reco
 func (s *Selection) IsOrdered() bool { return s.ordered != nil }
 
 // Sort returns the result for a row of [Selection.Parameters], or nil if those values or the table's rows need a worker.
-func (s *Selection) Sort(ctx context.Context, values arrow.RecordBatch, nulls DescendingNulls) arrow.RecordBatch {
+func (s *Selection) Sort(ctx context.Context, values arrow.RecordBatch, nulls DescendingNulls) (arrow.RecordBatch, error) {
 	where, ok := s.statement.withValues(values)
 	if !ok {
-		return nil
+		return nil, nil
 	}
 	return s.ordered.result(ctx, where, nulls)
 }

@@ -160,7 +160,11 @@ func (s *Server) describe(ctx context.Context, h handle, toRun bool) (d sqlpool.
 		return d, err
 	}
 	if beyond != nil {
-		if rows := beyond.ordered.resultFor(ctx, h); rows != nil { // only the rows tell whether a worker would warn
+		rows, err := beyond.ordered.resultFor(ctx, h) // only the rows tell whether a worker would warn
+		if err != nil {
+			return d, err
+		}
+		if rows != nil {
 			return sqlpool.Description{Result: clientTypes(ctx, rows.Schema()), Parameters: arrow.NewSchema(nil, nil)}, nil
 		}
 		d, err := s.describeInWorker(ctx, h)
@@ -176,7 +180,7 @@ func (s *Server) describe(ctx context.Context, h handle, toRun bool) (d sqlpool.
 		if st.where != nil {
 			where = st.where.String()
 		}
-		s.warn(ctx, st, where)
+		err = s.checkRead(ctx, st, where)
 	}
 	return sqlpool.Description{Result: announced(ctx, st.projection.Schema), Parameters: arrow.NewSchema(st.parameters, nil)}, err
 }

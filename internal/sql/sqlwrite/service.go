@@ -70,6 +70,8 @@ type Request struct {
 	Cascade bool `json:"cascade,omitempty"`
 	// Query is that of CREATE MATERIALIZED VIEW.
 	Query string `json:"query,omitempty"`
+	// KeepExpired is its [protocol.ViewSpec.KeepExpired].
+	KeepExpired *bool `json:"keep_expired,omitempty"`
 	// Written is that query as a client of PostgreSQL sent it.
 	Written string `json:"written,omitempty"`
 	// Dialect has the settings with which Written was translated. It belongs to the SQL workers.

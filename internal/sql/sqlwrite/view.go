@@ -72,14 +72,14 @@ func (c *viewCommand) await(named protocol.Named) error {
 	if c.request.Replace && !hasText {
 		return tableservice.Errorf(tableservice.Aborted, "the replacement of view %q was cancelled, or another one came between; run it again", named.Name)
 	}
-	c.service.o.Tables.Feeds.Warn(c.ctx, named.Name, nil, "")
-	return nil
+	return c.service.o.Tables.Feeds.CheckRead(tableservice.WithStaleReads(c.ctx), named.Name, nil, "")
 }
 
 // create returns once the view is filled, so that the next statement finds its rows.
 func (c *viewCommand) create(named protocol.Named) (int64, error) {
 	o := c.service.o
-	_, err := o.Views.CreateAsWritten(c.ctx, protocol.ViewSpec{Name: named.Name, Query: c.request.Query}, c.request.Written, c.request.Dialect)
+	spec := protocol.ViewSpec{Name: named.Name, Query: c.request.Query, KeepExpired: c.request.KeepExpired}
+	_, err := o.Views.CreateAsWritten(c.ctx, spec, c.request.Written, c.request.Dialect)
 	exists := tableservice.KindOf(err) == tableservice.Exists
 	if exists && c.request.IfNotExists {
 		return 0, nil
@@ -87,7 +87,8 @@ func (c *viewCommand) create(named protocol.Named) (int64, error) {
 	outcome := "The view was created"
 	if exists && c.request.Replace {
 		outcome = "The former view stays until the new one is filled"
-		_, err = o.Views.AlterAsWritten(c.ctx, protocol.AlterView{Named: named, Query: c.request.Query}, c.request.Written, c.request.Dialect)
+		body := protocol.AlterView{Named: named, Query: spec.Query, KeepExpired: spec.KeepExpired}
+		_, err = o.Views.AlterAsWritten(c.ctx, body, c.request.Written, c.request.Dialect)
 	}
 	if err != nil {
 		return 0, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -12,15 +13,20 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
+	"github.com/tidwall/gjson"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/service/security/securitytest"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/objstore"
+	"github.com/tidemark-io/tidemark/objstore/dir"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
+	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // tables returns a client, and the context that logs it in.
@@ -95,28 +101,49 @@ func (c caller) readEverywhere(table string) map[string]string {
 	return answers
 }
 
+// readLake returns the rows that an engine gets by way of the catalog, or the error.
+func (c caller) readLake(store objstore.Store, table string) string {
+	code, answer := c.send("GET /iceberg/v1/namespaces/default/tables/"+table, "")
+	if code != http.StatusOK {
+		return answer
+	}
+	location := gjson.Get(answer, "metadata-location").String()
+	lake := laketest.Open(c.t, store, location[strings.LastIndex(location, "lake/default/"):])
+	return fmt.Sprint(answer, lake.Lines(lake.Current()))
+}
+
 func TestCopies_NoInterfaceShowsADroppedColumnAnExcludedFieldOrTheRowsOfADeniedTable(t *testing.T) {
 	t.Parallel()
+	var files vfs.FS
 	n := openConsole(t, func(c *node.Config) {
 		secured(c)
 		c.HTTP = c.Kafka[0].Listen
 		c.Tables.Flight.Listen = c.HTTP
 		c.Tables.PostgresListen = c.HTTP
 		c.SQL.Disabled = true
+		c.Store = "/store"
+		files = c.FS
 	}).node
 	admin, guest := caller{t, n, "admin"}, caller{t, n, "guest"}
 	admin.expect(200, "POST user?name=guest", `{"password": "`+password+`"}`)
 	admin.expect(200, "POST acl", guestACL("read", "*"))
 	admin.expect(200, "POST topic?name=t", `{}`)
-	admin.expect(200, "POST ingestion?name=t", `{"topic": "t", "table": "staff", "exclude": ["password"], "options": {"primary_key": ["id"], "buckets": 1}}`)
+	admin.expect(200, "POST ingestion?name=t", `{"topic": "t", "table": "staff", "exclude": ["password"], "options": {"primary_key": ["id"], "buckets": 1, "lake": true}}`)
 	const route = "POST /v0/events?name=t&wait=true"
-	admin.expect(200, route, `{"id": 1, "name": "still-kept", "salary": "dropped", "password": "excluded", "home": {"city": "Stavanger", "door": "dropped"}}`)
+	admin.expect(200, route, `{"id": 1, "name": "still-kept", "salary": "dropped", "password": "excluded", "home": {"city": "Stavanger", "door": "nested"}}`)
 	admin.expect(200, route, `{"id": "odd", "name": "still-kept", "password": "excluded"}
 		{"id": 2, "password": "excluded",}
 		{"id": 3, "password": "excluded", "agent": "Mozil`)
+	store, err := dir.Open(files, "/store")
+	require.NoError(t, err)
+	defer func() { require.NoError(t, store.Close()) }()
 	requireShown := func(c caller, table, marker string, want bool) {
 		t.Helper()
-		for way, answer := range c.readEverywhere(table) {
+		answers := c.readEverywhere(table)
+		if table == "staff" && marker != "nested" { // this reader of lakes does not pick the fields of a struct, as engines do
+			answers["Iceberg"] = c.readLake(store, table)
+		}
+		for way, answer := range answers {
 			require.Equal(t, want, hasMarker(answer, marker), "%q in %s by %s: %s", marker, table, way, answer)
 		}
 	}
@@ -124,11 +151,12 @@ func TestCopies_NoInterfaceShowsADroppedColumnAnExcludedFieldOrTheRowsOfADeniedT
 	requireShown(guest, "staff_errors", "still-kept", true)
 
 	ctx, tables := admin.tables()
-	_, err := tables.AlterTable(ctx, "staff", protocol.Alteration{Drop: []string{"salary", "home.door"}})
+	_, err = tables.AlterTable(ctx, "staff", protocol.Alteration{Drop: []string{"salary", "home.door"}})
 	require.NoError(t, err)
 	requireShown(guest, "staff", "Stavanger", true)
 	for _, table := range []string{"staff", "staff_errors"} {
 		requireShown(admin, table, "dropped", false)
+		requireShown(admin, table, "nested", false)
 		requireShown(admin, table, "excluded", false)
 	}
 
@@ -170,5 +198,50 @@ func TestCopies_TheChangesFromBeforeARebuildHaveOnlyThePresentColumns(t *testing
 		require.Contains(t, first(), `"after":{"id":1,"a":"renamed","c":"dropped later"}`)
 		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"c"}}))
 		require.Contains(t, first(), `"after":{"id":1,"a":"renamed"}`)
+	})
+}
+
+func TestCopies_ADropLeavesNoValueInTheRestTheErrorsTableOrAnOldTable(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(protocol.IngestionSpec{Schema: columnsOf("id int64, salary int64, other int64"), Options: protocol.Options{PrimaryKey: []string{"id"}, Buckets: 1}})
+		r.produce(0, `{"id":1,"salary":7}`, `{"id":2,"salary":"marker"}`, `{"id":"odd","salary":"marker"}`)
+		r.caughtUp()
+		drop := func(column string) error {
+			_, err := r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{column}})
+			return err
+		}
+		require.NoError(t, drop("other"))
+		require.ErrorContains(t, drop("salary"), `"default.rows_errors" has rejected records`)
+		_, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: protocol.Reshape{Drop: []string{"salary"}}})
+		require.ErrorContains(t, err, "has rejected records")
+		require.NoError(t, r.tables.DropTable(r.ctx, "rows_errors"))
+		require.ErrorContains(t, drop("salary"), "tidemark table rebuild default.rows --drop salary")
+
+		old := r.awaitRebuild(r.startTableRebuild(protocol.Reshape{Drop: []string{"salary"}}), protocol.RebuildDone).OldTable
+		read := func(table string, columns ...string) string {
+			reader, err := r.tables.Read(r.ctx, table, tableclient.ReadOptions{Columns: columns})
+			require.NoError(t, err)
+			defer func() { _ = reader.Close() }()
+			var text bytes.Buffer
+			for reader.Next() {
+				require.NoError(t, array.RecordToJSON(reader.RecordBatch(), &text))
+			}
+			return fmt.Sprint(text.String(), reader.Err())
+		}
+		require.NotContains(t, read("rows"), "marker")
+		require.Contains(t, read(old, "id"), `{"id":2}`)
+		for _, column := range []string{"salary", "_rest"} {
+			require.Contains(t, read(old, column), "values that were dropped")
+		}
+		_, err = r.tables.Lookup(r.ctx, old, (&tableFixture{t: t}).rows("id int64", "[1]"))
+		require.ErrorContains(t, err, "values that were dropped")
+		client, err := newKafkaClient(kgo.SeedBrokers(r.Addr()))
+		require.NoError(t, err)
+		defer client.Close()
+		require.NotContains(t, consumeAll(r.ctx, client, "default.rows"), "marker")
+
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Add: columnsOf("salary int64")}))
+		require.Contains(t, read(old, "salary"), `{"salary":7}`, "so that a mistake can be undone")
 	})
 }

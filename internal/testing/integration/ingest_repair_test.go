@@ -207,7 +207,7 @@ func TestIngest_AnIngestionStartsWhereAGroupOrAListOfOffsetsSays(t *testing.T) {
 	})
 }
 
-func TestIngest_AnOversizedRecordHoldsUpItsPartitionUntilItIsSkipped(t *testing.T) {
+func TestIngest_AnOversizedRecordIsRejectedWithoutItsContent(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 2)
 		r.must(r.admin.AlterTopicConfigs(r.ctx, []kadm.AlterConfig{{Name: "max.message.bytes", Value: new("50000000")}}, "t"))
@@ -227,10 +227,6 @@ func TestIngest_AnOversizedRecordHoldsUpItsPartitionUntilItIsSkipped(t *testing.
 		r.create(protocol.IngestionSpec{})
 		for partition, size := range []int{17 << 20, 33 << 20} {
 			send(int32(partition), []kgo.CompressionCodec{kgo.Lz4Compression(), kgo.NoCompression()}[partition], size)
-			i := r.await(func(i *protocol.Ingestion) bool { return i.Skippable })
-			require.Contains(t, i.Reason, fmt.Sprintf("partition %d: ", partition))
-			require.Contains(t, i.Reason, "the record at offset 1 has")
-			r.resume(protocol.ResumeIngestion{Skip: true})
 			r.caughtUp()
 		}
 		require.Equal(t, []string{`{"n":1}`, `{"n":2}`, `{"n":1}`, `{"n":2}`}, r.read("rows"))

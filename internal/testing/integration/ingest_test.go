@@ -124,7 +124,7 @@ func (r *ingestRig) stopped(state, reason string) {
 }
 
 func (r *ingestRig) read(table string, columns ...string) []string {
-	reader, err := r.tables.Read(r.ctx, table, tableclient.ReadOptions{Columns: columns})
+	reader, err := r.tables.Read(tableclient.WithStaleReads(r.ctx), table, tableclient.ReadOptions{Columns: columns})
 	require.NoError(r.t, err)
 	defer func() { _ = reader.Close() }()
 	var text bytes.Buffer

@@ -176,7 +176,76 @@ func TestWarnings_EveryWayOfReadingTellsOfMissingValuesAndAHeldUpIngestion(t *te
 
 		r.must(r.admin.DeleteTopic(r.ctx, "t"))
 		r.stopped(protocol.IngestionFailing, "was deleted")
-		require.Equal(t, fmt.Sprintf(held, "failing"), selecting["Read"]("id"))
+		got := warningsOf(tableclient.WithStaleReads(r.ctx), func(ctx context.Context) { r.must(r.tables.Count(ctx, "rows", "")) })
+		require.Equal(t, fmt.Sprintf(held, "failing"), got)
+	})
+}
+
+func TestWarnings_EveryWayOfReadingFailsWhileAnIngestionNeedsAPerson(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1, func(c *node.Config) {
+			c.Tables.PostgresListen = nodetest.FreePort()
+			c.SQL.Disabled = true
+		})
+		r.produce(0, `{"id": 1}`, `not JSON`)
+		r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}, Lake: true}})
+		require.EqualValues(t, 1, r.caughtUp().Errors)
+		config, err := pgx.ParseConfig("postgres://ana@" + r.Node().Addrs().Postgres.String() + "/any")
+		require.NoError(t, err)
+		config.DialFunc = network.Dial
+		db, err := pgx.ConnectConfig(r.ctx, config)
+		require.NoError(t, err)
+		defer func() { _ = db.Close(context.Background()) }()
+		raw := flight.NewClientFromConn(dialFlight(t, r.Node().Addrs().Flight.String()), nil)
+		keys := (&tableFixture{t: t}).rows("id int64", "[1]")
+		web := caller{t: t, node: r.Node()}
+		const lookup, query = "GET /v0/tables/rows/rows?key=1", `select id from "rows"`
+		errorOf := func(_ any, err error) string { return fmt.Sprint(err) }
+		optional := func(ctx context.Context) map[string]string {
+			reader, err := r.tables.Read(ctx, "rows", tableclient.ReadOptions{})
+			if err == nil {
+				err = reader.Close()
+			}
+			return map[string]string{
+				"Read": fmt.Sprint(err), "Count": errorOf(r.tables.Count(ctx, "rows", "")), "Lookup": errorOf(r.tables.Lookup(ctx, "rows", keys)),
+				"Flight":             errorOf(raw.GetFlightInfo(ctx, &flight.FlightDescriptor{Type: flight.DescriptorPATH, Path: []string{"rows"}})),
+				"PostgreSQL":         queryText(r.ctx, db, query),
+				"PostgreSQL by key":  queryText(r.ctx, db, query+" where id = $1", 1),
+				"PostgreSQL, sorted": queryText(r.ctx, db, query+" order by id"),
+				"PostgreSQL, count":  queryText(r.ctx, db, `select count(*) from "rows"`),
+			}
+		}
+		const remedy = "run 'tidemark ingest pause i', or ask for stale reads"
+		expect := func(fails bool) {
+			t.Helper()
+			answers := optional(r.ctx)
+			answers["Flight SQL"] = errorOf((&flightsql.Client{Client: raw}).Execute(r.ctx, query))
+			for _, route := range []string{
+				lookup, sqlRoute(query), "GET table/rows?name=rows", "GET table/download?format=csv&name=rows", "GET /iceberg/v1/namespaces/default/tables/rows",
+			} {
+				var code int
+				code, answers[route] = web.send(route, "")
+				require.Equal(t, fails, code != http.StatusOK, "%s: %s", route, answers[route])
+			}
+			for way, answer := range answers {
+				require.Equal(t, fails, answer == "55000" || strings.Contains(answer, remedy), "%s: %s", way, answer)
+			}
+		}
+		expect(false) // a rejected record stops no reader
+
+		r.must(r.admin.DeleteTopic(r.ctx, "t"))
+		r.stopped(protocol.IngestionFailing, "was deleted")
+		expect(true)
+		r.must(r.tables.Count(r.ctx, "rows_errors", ""))
+		web.expect(200, lookup+"&stale_reads=true", "")
+		r.must(db.Exec(r.ctx, "set stale_reads = on"))
+		for way, answer := range optional(tableclient.WithStaleReads(r.ctx)) {
+			require.Contains(t, []string{"<nil>", "[[1]]"}, answer, way)
+		}
+		r.must(db.Exec(r.ctx, "reset stale_reads"))
+
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		expect(false)
 	})
 }
 
@@ -225,10 +294,10 @@ func TestWarnings_AColumnLacksValuesForAsLongAsItsRowsDo(t *testing.T) {
 		r.caughtUp()
 		require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
 		expect("without the ingestion", "n", "late")
-		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"late"}, Rename: map[string]string{"n": "m"}}))
-		expect("after a drop and a rename", "m")
-		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"m": "n"}, Add: columnsOf("late string")}))
-		expect("a column that is younger than its values", "n", "late")
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"n": "m"}}))
+		expect("after a rename", "m", "late")
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"m": "n"}, Widen: columnsOf("late string")}))
+		expect("a type that is younger than its values", "n", "late")
 		r.reshape(protocol.Reshape{})
 		expect("a rebuild has moved the values that fit", "n")
 

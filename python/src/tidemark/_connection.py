@@ -93,7 +93,7 @@ class Description:
     topic_id: str
     omitted_buckets: int = 0  # those of old partitions, which placements lacks
     predecessors: Sequence[Document] = ()  # the tables that rebuilds have replaced, the oldest first
-    read_warnings: Sequence[Document] = ()  # each has a message, and a column if it is only for reads of that
+    read_warnings: Sequence[Document] = ()  # each has a message, a column if it is only for reads of that, and a refusal if they fail
     delete_warnings: Sequence[str] = ()
     hidden_columns: Sequence[str] = ()  # those of a view or a capture that SQL shows only where they are named
     quotient_columns: Sequence[str] = ()  # those of a view that are floats only because its query divides
@@ -157,10 +157,12 @@ class Connection:
         authorization: Callable[[], str] | None,
         retry_seconds: float,
         compression: str | None = None,
+        stale_reads: bool = False,
     ) -> None:
         self.uri = f"{scheme}://{','.join(addresses)}"
         self.retry_seconds = retry_seconds
         self.compression = compression
+        self.stale_reads = stale_reads
         self._scheme = scheme
         self._tls = tls
         self._authorization = authorization
@@ -179,11 +181,14 @@ class Connection:
             self._clients.clear()
             self._read_clients.clear()
 
-    def options(self, timeout: float | None = CALL_SECONDS, compression: str = "none") -> flight.FlightCallOptions:
+    def options(self, timeout: float | None = CALL_SECONDS, compression: str = "none", quiet: bool = False) -> flight.FlightCallOptions:
+        """quiet leaves it to the caller to refuse the read of an outdated table."""
         headers = [(b"authorization", self._authorization().encode())] if self._authorization else []
         headers.append((b"tidemark-accept-compression", b"zstd"))
         if self._scheme == "grpc+unix" or all(map(_LOOPBACK.fullmatch, self._nodes)):
             headers.append((b"tidemark-loopback", b"true"))
+        if quiet or self.stale_reads:
+            headers.append((b"tidemark-stale-reads", b"true"))
         writing = pa.ipc.IpcWriteOptions(compression=None if compression == "none" else compression)
         return flight.FlightCallOptions(timeout=timeout, headers=headers, write_options=writing, read_options=_ALIGNED)
 
@@ -330,11 +335,11 @@ class Connection:
     def action_once(self, action: str, /, timeout: float = CALL_SECONDS, quiet: bool = False, **body: Any) -> Document:
         """Runs an action without waiting for a server, since a repetition could fail on its own effect.
 
-        quiet leaves the result's warnings to the caller.
+        quiet leaves the result's warnings, and the refusal of an outdated table, to the caller.
         """
 
         def call(client: flight.FlightClient) -> Document:
-            results = list(client.do_action(flight.Action(action, encode(body)), self.options(timeout)))
+            results = list(client.do_action(flight.Action(action, encode(body)), self.options(timeout, quiet=quiet)))
             return dict(json.loads(results[0].body.to_pybytes()))
 
         result = self.on_any_node(call)
@@ -354,11 +359,11 @@ class Connection:
             time.sleep(delay)
             delay = min(2 * delay, 0.25)
 
-    def exchange(self, descriptor: flight.FlightDescriptor, question: pa.RecordBatch) -> pa.Table:
+    def exchange(self, descriptor: flight.FlightDescriptor, question: pa.RecordBatch, quiet: bool = False) -> pa.Table:
         """Returns the answer to one batch of an idempotent DoExchange."""
 
         def call(client: flight.FlightClient) -> pa.Table:
-            writer, reader = client.do_exchange(descriptor, self.options())
+            writer, reader = client.do_exchange(descriptor, self.options(quiet=quiet))
             with writer:
                 writer.begin(question.schema)
                 writer.write_batch(question)

@@ -30,6 +30,7 @@ from ._rebuild import Rebuild, RebuildCheck
 from ._scan import Source, names_of
 from ._sql import Engine
 from ._sqltables import Tables
+from ._sqlwarnings import refuse_outdated
 from ._sqlwrite import store
 from ._table import Table
 from ._views import Views
@@ -56,6 +57,7 @@ def connect(
     retry_seconds: float = 60.0,
     progress: bool | None = None,
     compression: str | None = None,
+    stale_reads: bool = False,
 ) -> "Database":
     """Connects to a server, and checks the login.
 
@@ -66,6 +68,7 @@ def connect(
     retry_seconds is how long a call waits for a server that has become unavailable.
     progress shows long transfers on standard error; by default on a terminal and in a notebook.
     compression is how written rows are sent: "none", "lz4" or "zstd". It defaults to the table's, or else to zstd.
+    stale_reads gives the rows of an outdated table with a warning, where a read would raise OutdatedError.
     """
     if compression not in (None, "none", "lz4", "zstd"):
         raise InvalidError(f'compression is "none", "lz4" or "zstd", not {compression!r}')
@@ -81,7 +84,7 @@ def connect(
     if tls and scheme == "grpc":
         raise InvalidError("ca, cert and key need an address that starts with grpc+tls://")
     addresses = [host.strip() for host in hosts.rstrip("/").split(",")]
-    connection = Connection(scheme, addresses, tls, authorization, retry_seconds, compression)
+    connection = Connection(scheme, addresses, tls, authorization, retry_seconds, compression, stale_reads)
     try:
         connection.action_once("list_databases", timeout=_CONNECT_SECONDS)
     except UnavailableError as error:
@@ -248,6 +251,8 @@ class Database:
         table = self._describe(name)
         if table.omitted_buckets:
             table = self._connection.describe_whole(name)
+        if not self._connection.stale_reads:
+            refuse_outdated(table)
         _warn_of_read(table, selection["columns"])
         return Follower(self._connection, table, selection, start, timeout)
 
@@ -435,11 +440,13 @@ class Database:
             connection.retrying(lambda: connection.on_any_node(put_nothing))
         return connection.describe(name)
 
-    def _lookup(self, table: Description, keys: Any) -> pa.Table:
+    def _lookup(self, table: Description, keys: Any, quiet: bool = False) -> pa.Table:
+        if not (quiet or self._connection.stale_reads):  # pyarrow loses the reason of the server's refusal in an exchange
+            refuse_outdated(table)
         _warn_of_read(table, None)
         descriptor = command(op="lookup", path=table.path)
         found = [
-            self._connection.exchange(descriptor, part.combine_chunks().to_batches()[0])
+            self._connection.exchange(descriptor, part.combine_chunks().to_batches()[0], quiet)
             for part in gather(_key_reader(table, keys), _LOOKUP_BYTES)
         ]
         return pa.concat_tables(found) if found else table.schema.empty_table()

@@ -50,6 +50,10 @@ class ViewStoppedError(Error):
     """A view cannot catch up, because it is paused or cannot finish a round."""
 
 
+class OutdatedError(Error):
+    """A job that fills the table needs a person, or has not finished its first copy. The message says what to do."""
+
+
 class ResourceExhaustedError(Error):
     """The server has no free memory or disk space for the call."""
 
@@ -125,8 +129,11 @@ def _translate(cause: Exception) -> Error:
         return kind(f"lost the connection to the server ({message}); a read can be repeated, but a change may have been made")
     if prefix:
         kind = _BY_STATUS.get(prefix[1], kind)
+    reasons = _reasons(text, message)
+    if "outdated" in reasons:
+        kind = OutdatedError
     error = kind(f"{message}. {_ADVICE[kind]}" if kind in _ADVICE else message)
-    error.reasons = _reasons(text, message)
+    error.reasons = reasons
     return error
 
 

@@ -45,7 +45,7 @@ class Source:
     local: pc.Expression | None = None  # a further filter, which the server cannot evaluate
     unselected: tuple[str, ...] = ()  # the columns that only that filter may still read
     widened: frozenset[str] = frozenset()  # stored in narrower types, to which the server would round a filter's values
-    quiet: bool = False  # its reads give no warnings, since their statement does
+    quiet: bool = False  # its reads neither warn nor refuse an outdated table, since their statement does
     inspectors: Sequence[Callable[[pa.RecordBatch], None]] = ()  # are shown each batch that DuckDB gets
 
 
@@ -141,7 +141,7 @@ class Scan:
         descriptor = command(op="read", path=path, columns=columns, filter=where, limit=limit, **source.selection)
         connection = source.connection
         info = connection.retrying(
-            lambda: connection.on_any_node(lambda client: client.get_flight_info(descriptor, connection.options()))
+            lambda: connection.on_any_node(lambda client: client.get_flight_info(descriptor, connection.options(quiet=source.quiet)))
         )
         if info.app_metadata and not source.quiet:
             warn_of(json.loads(info.app_metadata))

@@ -35,7 +35,7 @@ from ._sqltables import Tables, full_name, plain_names
 from ._sqltarget import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, DELETE, VIEW_COMMANDS, Target, resolve, target_of
 from ._sqltypes import cut_nanoseconds, is_duckdb_1
 from ._sqlview import changed_settings, standalone_query, with_column_names
-from ._sqlwarnings import TextOrder, ordered_names, reads, server_warnings
+from ._sqlwarnings import TextOrder, ordered_names, reads, refuse_outdated, server_warnings
 from ._sqlwrite import Write
 from ._statement import Statement, split
 from ._table import Table
@@ -46,12 +46,20 @@ if TYPE_CHECKING:
 
 _CUT_ACCEPTED = """set variable "cut_nanoseconds" = 'true'::boolean"""  # as _settings_of writes it
 _NEWEST_ROWS = """set variable "whole_transactions" = 'false'::boolean"""
+_STALE_READS = """set variable "stale_reads" = 'true'::boolean"""
 _INTERNAL_TABLE = re.compile("__(old|new|load)_")
 _TRANSACTION_WORDS = {"begin": True, "start": True, "commit": False, "end": False, "rollback": False, "abort": False}
 _MAX_ATTEMPTS = 20  # of a statement whose rows others change meanwhile
 _MISSING_TABLE = re.compile(r"Table with name (.*?) does not exist")
 
 _Opener = Callable[[str], tuple[Description, Source]]  # takes a name without the default database
+
+
+def changed_by(write: object) -> str:
+    """Returns the table whose stored rows a statement changes, or nothing."""
+    if isinstance(write, Change) or (isinstance(write, Write) and write.command == DELETE):
+        return write.name
+    return ""
 
 
 def _mentions(query: str, name: str) -> bool:
@@ -125,14 +133,14 @@ class Engine:
         self._has_begun = False  # the user believes a transaction to be open
 
     def query(
-        self, query: str, parameters: Any, frames: Mapping[str, Any], is_exact: bool = False
+        self, query: str, parameters: Any, frames: Mapping[str, Any], changed: str = ""
     ) -> "duckdb.DuckDBPyRelation":
-        """Returns the result of the last statement, which gets the parameters. is_exact allows it no cut value."""
+        """Returns the result of the last statement, which gets the parameters. changed is as for `_run`."""
         frames = {name: _portable(frame) for name, frame in frames.items()}
         *first, last = split(query) or [Statement(query)]
         for statement in first:
             self._run(statement, None, frames)
-        return self._run(last, parameters, frames, is_exact)
+        return self._run(last, parameters, frames, changed)
 
     def find_change(
         self, statement: Statement, frames: Mapping[str, Any], types_parameters: bool = False, rounds: bool = False
@@ -316,12 +324,12 @@ class Engine:
         """Runs a change again if others have changed its rows meanwhile."""
         if self._store is None:
             raise InvalidError("a statement that writes must be the last of its call; nothing was changed")
-        is_exact = isinstance(write, Change) or write.command == DELETE
-        if is_exact:
+        changed = changed_by(write)
+        if changed:
             frames = {name: _uncut(frame) for name, frame in frames.items()}
 
         def run(text: str, values: Any, more: Mapping[str, Any] | None = None) -> "duckdb.DuckDBPyRelation":
-            return self._run(Statement(text), values, {**frames, **(more or {})}, is_exact)
+            return self._run(Statement(text), values, {**frames, **(more or {})}, changed)
 
         for _ in range(_MAX_ATTEMPTS):
             try:
@@ -349,21 +357,23 @@ class Engine:
         return cursor.from_arrow(whole.select(range(write.returned_from, len(schema))))
 
     def _run(
-        self, statement: Statement, parameters: Any, frames: Mapping[str, Any], is_exact: bool = False
+        self, statement: Statement, parameters: Any, frames: Mapping[str, Any], changed: str = ""
     ) -> "duckdb.DuckDBPyRelation":
+        """changed is the table whose rows the result will change. It may be outdated, so that it can be mended, and no value may be cut."""
         if write := self.find_write(statement, frames):
             return self._write(statement, write, parameters, frames)
         if statement.keyword(0) in _TRANSACTION_WORDS:
             self._has_begun = _TRANSACTION_WORDS[statement.keyword(0)]
         tables = self.tables_for(statement)
         text = _text_to_run(statement, tables.names_with_views)
-        report_cut = _refuse_cut if is_exact else self._cut_reporter()
+        report_cut = _refuse_cut if changed else self._cut_reporter()
         cursor, opened, collations, views = self._prepare(statement, tables, frames, report_cut)
         parameters = exact_parameters(cursor, parameters, report_cut)
         check_constants(statement, [source.schema for _, source in opened], parameters, self.reads_postgres)
         with self._lock:
             statements = _with_definitions(statement, self._definitions)
         statements += [view.statement for view in views.values()]
+        self._refuse_outdated(statements, [each for each in opened if each[0].name != full_name(changed)])
         described = [table for table, _ in opened]
         text = for_columns(text, statements, described, parameters, self.search_path, collations, views)
         collations.check_unscanned(cursor)
@@ -373,6 +383,19 @@ class Engine:
             raise _with_suggestion(error, self._list_tables) from None
         self._remember(statement, cursor, frames)
         return result
+
+    def _refuse_outdated(self, statements: list[Statement], opened: list[tuple[Description, Source]]) -> None:
+        """Takes a statement with the views that it reads."""
+        with self._lock:
+            is_accepted = _STALE_READS in map(str.lower, self._settings)
+        if is_accepted or statements[0].keyword(0) in ("describe", "desc", "show"):
+            return
+        for table, source in opened:
+            if not table.read_warnings or source.connection.stale_reads:
+                continue
+            is_mentioned = any(_mentions(each.text, table.path[1]) for each in statements)
+            if is_mentioned and reads(statements, table, table.path[0] in ("default", *self.search_path())):
+                refuse_outdated(table)
 
     def _cut_reporter(self) -> Callable[[str], None]:
         """Returns what is told of nanoseconds that DuckDB is about to drop."""

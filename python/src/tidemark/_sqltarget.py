@@ -31,6 +31,7 @@ class Target:
     if_not_exists: bool = False
     if_exists: bool = False
     cascades: bool = False
+    keeps_expired: bool | None = None  # None unless the statement says
     rest: str = ""  # the query, or the condition of a DELETE
     refusal: str = ""  # why only a temporary table can take the statement
 
@@ -135,6 +136,8 @@ def _view(reader: _Reader, target: Target) -> Target:
     if target.command == REFRESH_VIEW and ".".join(target.path).lower() == "concurrently":  # which every refresh is
         target.path = reader.names(".") or target.path
     target.columns = reader.columns() if creates else None
+    if creates and reader.take("with", "("):
+        target.keeps_expired = _keeps_expired(reader)
     target.cascades = drops and not reader.take("restrict") and reader.take("cascade")
     if reader.ends_with("with", "data") or reader.ends_with("with", "no", "data"):
         raise InvalidError("a view is always filled and kept current; leave out WITH DATA or WITH NO DATA")
@@ -143,11 +146,21 @@ def _view(reader: _Reader, target: Target) -> Target:
     is_complete = has_query if creates else not has_query and not target.rest
     if not is_complete or len(target.path) not in (1, 2, 3):
         raise InvalidError(
-            "write CREATE [OR REPLACE] MATERIALIZED VIEW [IF NOT EXISTS] name [(columns)] AS query, "
+            "write CREATE [OR REPLACE] MATERIALIZED VIEW [IF NOT EXISTS] name [(columns)] [WITH (keep_expired)] AS query, "
             "REFRESH MATERIALIZED VIEW name or DROP MATERIALIZED VIEW [IF EXISTS] name [CASCADE]. "
-            "For options, use `tidemark view`"
+            "For other options, use `tidemark view`"
         )
     return target
+
+
+def _keeps_expired(reader: _Reader) -> bool:
+    """Reads what follows WITH and its parenthesis."""
+    if reader.take("keep_expired", ")"):
+        return True
+    for word, value in {"true": True, "on": True, "false": False, "off": False}.items():
+        if reader.take("keep_expired", "=", word, ")"):
+            return value
+    raise InvalidError("a view takes only WITH (keep_expired [= true | false]); for other options, use `tidemark view`")
 
 
 def _plain_view(reader: _Reader, replaces: bool) -> Target:

@@ -9,6 +9,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ._connection import Description
+from ._errors import OutdatedError
 from ._node import Node
 from ._pushdown import quote_name
 from ._statement import Statement
@@ -31,10 +32,12 @@ Path = tuple[str, ...]  # a column, and the fields or keys within it
 _file_verdicts: dict[tuple[object, Path], bool] = {}  # by the version of a lake and a column
 
 
-def reads(statements: list[Statement], table: Description) -> bool:
-    """Reports whether some statements read a table that they mention."""
+def reads(statements: list[Statement], table: Description, is_on_path: bool = True) -> bool:
+    """Reports whether some statements read a table that they mention. is_on_path lets its name do without its database."""
     database, name = (part.lower() for part in table.path)
-    schemas = ("", database, "main") if database == "default" else ("", database)
+    schemas = ["", database] if is_on_path else [database]
+    if database == "default":
+        schemas.append("main")
     named = (each for statement in statements for each in statement.names())
     is_named = any(spelt.lower() == name and (schema or "").lower() in schemas for schema, spelt in named)
     return is_named or any(statement.computes_names() for statement in statements)
@@ -45,6 +48,12 @@ def server_warnings(statements: list[Statement], table: Description) -> Iterator
     for each in table.read_warnings:
         if "column" not in each or any(may_read(statement, each["column"]) for statement in statements):
             yield each["message"]
+
+
+def refuse_outdated(table: Description) -> None:
+    for each in table.read_warnings:
+        if "refusal" in each:
+            raise OutdatedError(each["refusal"])
 
 
 def may_read(statement: Statement, column: str) -> bool:

@@ -49,6 +49,8 @@ class Write:
             target = self._target
             request |= {"query": target.rest, "if_not_exists": target.if_not_exists, "if_exists": target.if_exists}
             request |= {"replace": target.replaces, "cascade": target.cascades}
+            if target.keeps_expired is not None:
+                request["keep_expired"] = target.keeps_expired
             return request, (pa.schema([("none", pa.bool_())]), iter(()))
         if self.command == CREATE or self._table is None:
             request["if_not_exists"] = self._target.if_not_exists

@@ -38,6 +38,7 @@ class View:
     rounds: int
     next: "View | None"  # the view that is being built to replace this one
     written: str = ""  # the query as a client of PostgreSQL sent it, if that differs
+    keep_expired: bool = False
 
 
 @dataclass(frozen=True)
@@ -66,10 +67,14 @@ class Views:
         buckets: int | None = None,
         lake: bool = False,
         interval: timedelta | None = None,
+        keep_expired: bool = False,
         wait: bool = True,
     ) -> View:
-        """Has the server keep a table equal to the result of a query. It goes on if this call ends."""
-        body = _settings(primary_key, buckets, interval)
+        """Has the server keep a table equal to the result of a query. It goes on if this call ends.
+
+        With keep_expired, it keeps its rows and totals when its log loses old rows.
+        """
+        body = _settings(primary_key, buckets, interval) | {"keep_expired": keep_expired or None}
         created = self._connection.action_once("create_view", _DAY_SECONDS, name=name, query=query, lake=lake, **body)
         return self.wait(name) if wait else _view_of(created)
 
@@ -131,14 +136,15 @@ class Views:
         primary_key: str | Sequence[str] | None = None,
         buckets: int | None = None,
         interval: timedelta | None = None,
+        keep_expired: bool | None = None,
         allow_loss: bool = False,
         wait: bool = True,
     ) -> View:
         """Unless only the interval changes, the new view is built beside the old one, and then takes its name.
 
-        allow_loss accepts that it lacks what the old one has made of rows that have expired.
+        allow_loss accepts that it lacks what the old one has made of rows that have expired, or no longer keeps them.
         """
-        body: Document = _settings(primary_key, buckets, interval) | {"query": query, "allow_loss": allow_loss}
+        body: Document = _settings(primary_key, buckets, interval) | {"query": query, "keep_expired": keep_expired, "allow_loss": allow_loss}
         altered = self._connection.action_once("alter_view", _DAY_SECONDS, name=name, **body)
         return self.wait(name) if wait and "next" in altered else _view_of(altered)
 
@@ -177,4 +183,5 @@ def _view_of(view: Document) -> View:
         rounds=view["rounds"],
         next=_view_of(view["next"]) if "next" in view else None,
         written=view.get("written", ""),
+        keep_expired=view.get("keep_expired", False),
     )

@@ -142,7 +142,7 @@ func (c *avroCompiler) single(name string, types avroLineage, at place, depth in
 	switch t.Kind {
 	case "record", "array", "map":
 		tooLarge := depth > maxTypeDepth || c.fields > maxFields
-		empty := t.Kind == "record" && !tooLarge && len(t.Fields) == 0 && len(membersOf(types, at)) == 0 && !at.is(arrow.STRUCT)
+		empty := t.Kind == "record" && !tooLarge && len(t.Fields) == 0 && len(c.membersOf(types, at)) == 0 && !at.is(arrow.STRUCT)
 		ownText := t.Kind == "record" && (c.flat || empty || slices.Contains(c.open, t))
 		if depth > 0 && (tooLarge || ownText || at.is(arrow.STRING)) {
 			return &avroNode{kind: avroText, column: newColumn(jsonTextField(name, metadata)), text: c.text(t)}
@@ -183,7 +183,7 @@ func (c *avroCompiler) nested(name string, types avroLineage, at place, metadata
 	n := &avroNode{kind: avroRecord}
 	var columns []*column
 	c.open = append(c.open, t, types.versions[types.latest()])
-	for _, member := range membersOf(types, at) {
+	for _, member := range c.membersOf(types, at) {
 		child := c.node(member.name, member.types, c.guide.field(at, member.name), depth+1)
 		columns = append(columns, child.column)
 		if member.absent {

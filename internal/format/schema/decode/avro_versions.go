@@ -158,7 +158,7 @@ type avroMember struct {
 }
 
 // membersOf returns the fields of a record, and then those of its latest version that it lacks and that have a default.
-func membersOf(records avroLineage, at place) []avroMember {
+func (c *avroCompiler) membersOf(records avroLineage, at place) []avroMember {
 	const maxDefaultBytes = 64 << 10
 	var members []avroMember
 	var names [][]string
@@ -177,7 +177,8 @@ func membersOf(records avroLineage, at place) []avroMember {
 	for i := 0; latest.self != records.self && i < len(latest.own().Fields); i++ {
 		f := &latest.own().Fields[i]
 		fields := follow(latest, f, pairs.find)
-		if fields.versions[records.self] != nil || own[f.Name] || (f.Default == nil && len(own) > 0) {
+		staysNull := f.Default == nil || c.guide.to.NoDefaults
+		if fields.versions[records.self] != nil || own[f.Name] || (staysNull && len(own) > 0) {
 			continue
 		}
 		if value, err := avroresolve.Default(*f, maxDefaultBytes); err == nil {

@@ -22,13 +22,16 @@ type Destination struct {
 	// Coarse names the columns whose unit cannot change. Unless that is nanoseconds, their times lose the digits below a
 	// microsecond, which [Run.Cut] reports.
 	Coarse []string
+	// NoDefaults leaves out the fields that only later versions have, so that they are null as in the rows that are stored already.
+	// A record without any field still gets them, since a struct needs one.
+	NoDefaults bool
 }
 
 // SetDestination makes [Decoder.Next] give each field the name and form that the table has for it under any version of the subject,
 // and otherwise those of the latest version. Fields that only the latest has get their defaults.
 func (d *Decoder) SetDestination(to Destination) {
 	was := d.destination
-	if to.Subject == was.Subject && slices.Equal(to.Coarse, was.Coarse) && slices.EqualFunc(to.Columns, was.Columns, arrow.Field.Equal) {
+	if to.Subject == was.Subject && to.NoDefaults == was.NoDefaults && slices.Equal(to.Coarse, was.Coarse) && slices.EqualFunc(to.Columns, was.Columns, arrow.Field.Equal) {
 		return
 	}
 	d.destination = to

@@ -12,6 +12,7 @@ import (
 
 // arrival is a value of one version, and what it becomes for a table.
 type arrival struct {
+	noDefaults bool
 	versions   []string
 	id         int32
 	value      string
@@ -37,6 +38,7 @@ func checkArrivals(t *testing.T, format schema.Format, whole func(string) string
 			to.Coarse = []string{"v"}
 		}
 		d := decode.New(r, decode.Options{})
+		to.NoDefaults = a.noDefaults
 		d.SetDestination(to)
 		require.Equal(t, outcome{records: []string{a.row}, columns: []string{a.columns}}, decodeAll(t, d, r.json(t, a.id, "", a.value)), "%+v", a)
 		run, err := d.Next(t.Context(), []decode.Record{r.json(t, a.id, "", a.value)})
@@ -69,6 +71,16 @@ func TestAvroVersionsShareTheirColumns(t *testing.T) {
 		{versions: empty, id: 2, value: `{"v":{"a":2}}`, table: "v string", columns: "v string", row: `{"v":"{\"a\":2}"}`},
 		{versions: empty, id: 1, value: `{"v":{}}`, columns: "v struct<a int32>", row: `{"v":{"a":1}}`},
 	})
+}
+
+func TestAFieldOfALaterVersionCanStayNull(t *testing.T) {
+	checkArrivals(t, schema.Avro, recordOf, []arrival{{
+		versions: []string{typed(`"int"`), typed(`"int"`) + `,{"name":"d","type":"int","default":7}`},
+		id:       1, value: `{"v":1}`, noDefaults: true, columns: "v int32", row: `{"v":1}`,
+	}})
+	checkArrivals(t, schema.Protobuf, messageOf, []arrival{{
+		versions: []string{`int32 v = 1;`, `int32 v = 1; string d = 2;`}, id: 1, value: `{"v":1}`, noDefaults: true, columns: "v int32", row: `{"v":1}`,
+	}})
 }
 
 func TestProtobufVersionsShareTheirColumns(t *testing.T) {

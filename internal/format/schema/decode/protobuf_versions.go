@@ -54,7 +54,8 @@ func (c *protoCompiler) membersOf(messages messageLineage, at place) []protoMemb
 	for i := 0; latest.self != messages.self && i < latest.own().Fields().Len(); i++ {
 		f := latest.own().Fields().Get(i)
 		absent := own.Fields().ByNumber(f.Number()) == nil && !own.ExtensionRanges().Has(f.Number()) && !taken[shortName(f)]
-		if absent && !f.HasPresence() {
+		staysNull := f.HasPresence() || (c.guide.to.NoDefaults && own.Fields().Len() > 0)
+		if absent && !staysNull {
 			add(follow(latest, f, find), shortName)
 		}
 	}

@@ -177,6 +177,8 @@ type Scan struct {
 	Count bool `json:"count,omitempty"`
 	// MarkSource sets [protocol.Batch.Source] and [protocol.Batch.SourceRanges]. It does not go with Merge.
 	MarkSource bool `json:"mark_source,omitempty"`
+	// WithDropped lets a node read the columns of a rebuild's old table that were dropped since. It needs metadata level 11.
+	WithDropped bool `json:"with_dropped,omitempty"`
 	// SkipRetractions leaves out the deletes that a rebuild has logged for keys without a row, so that every change is one of the rows.
 	SkipRetractions bool `json:"skip_retractions,omitempty"`
 }

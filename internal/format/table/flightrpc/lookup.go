@@ -39,13 +39,18 @@ func (c *Conn) Lookup(ctx context.Context, command Lookup, keys arrow.RecordBatc
 		request.Metadata = JSON(LookupLimit{maxBytes})
 	}
 	text := string(JSON(command))
+	life := context.Background()
+	if AsksForStaleReads(ctx) { // a stream keeps its headers, so others must not reuse it
+		text += StaleReadsHeader
+		life = WithStaleReads(life)
+	}
 	if s := c.idleLookup(text, keys.Schema()); s != nil {
 		if rows, err := c.lookup(ctx, s, request); err == nil || TooLarge(err) {
 			return rows, err
 		} // The stream may have outlived its table, schema or server.
 	}
 	s := &lookupStream{command: text, keys: keys.Schema()}
-	s.ctx, s.cancel = context.WithCancelCause(context.Background())
+	s.ctx, s.cancel = context.WithCancelCause(life)
 	stop := context.AfterFunc(ctx, s.Close)
 	if s.stream, err = c.flight.DoExchange(c.withIndex(s.ctx)); err == nil {
 		s.start(command, s.keys)

@@ -26,6 +26,7 @@ const (
 	ReasonOversized    = "oversized"     // a topic's record is too large for a row; a read from the next offset succeeds
 	ReasonViewStopped  = "view_stopped"  // a view is paused, or cannot finish a round
 	ReasonConflict     = "conflict"      // rows that a write has read have changed, and it has stored nothing
+	ReasonOutdated     = "outdated"      // a job that fills the table needs a person, or has not finished its first copy
 	ReasonNoSQL        = "no_sql"        // the node has no SQL worker
 )
 

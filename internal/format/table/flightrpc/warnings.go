@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/metadata"
+
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -71,10 +73,36 @@ type DescribedTable struct {
 type ReadWarning struct {
 	Message string `json:"message"`
 	Column  string `json:"column,omitempty"`
+	// Refusal, unless empty, is the error with which a read fails instead, unless its caller has asked for stale reads.
+	Refusal string `json:"refusal,omitempty"`
 }
 
 // ReadWarnings are those of one table.
 type ReadWarnings []ReadWarning
+
+// Refusal returns the first one, or "".
+func (all ReadWarnings) Refusal() string {
+	for _, w := range all {
+		if w.Refusal != "" {
+			return w.Refusal
+		}
+	}
+	return ""
+}
+
+// StaleReadsHeader, with the value "true", asks for the rows of a table that is known to be out of date. SQL has a variable instead.
+const StaleReadsHeader = "tidemark-stale-reads"
+
+// WithStaleReads adds [StaleReadsHeader] to the calls under ctx.
+func WithStaleReads(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, StaleReadsHeader, "true")
+}
+
+// AsksForStaleReads reports whether ctx comes from [WithStaleReads].
+func AsksForStaleReads(ctx context.Context) bool {
+	sent, _ := metadata.FromOutgoingContext(ctx)
+	return len(sent[StaleReadsHeader]) > 0
+}
 
 // For returns those for a read that returns some columns, where nil means all, and filters by others.
 func (all ReadWarnings) For(columns, filtered []string) (messages []string) {

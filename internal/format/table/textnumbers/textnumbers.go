@@ -34,6 +34,18 @@ func InMergeRule(options protocol.Options, schema *arrow.Schema) (warnings []str
 	return warnings
 }
 
+// UndeclaredInMergeRule returns the first column of [InMergeRule] that is not among the declared ones, which may be nil, or "".
+func UndeclaredInMergeRule(options protocol.Options, schema, declared *arrow.Schema) string {
+	for _, f := range schema.Fields() {
+		aggregate := options.Aggregates[f.Name]
+		isCompared := f.Name == options.VersionColumn || aggregate == "min" || aggregate == "max"
+		if isCompared && rowcodec.IsText(f.Type) && (declared == nil || !declared.HasField(f.Name)) {
+			return f.Name
+		}
+	}
+	return ""
+}
+
 // number matches the text of a number. Zeros in front are left out, since they show that the writer has seen to the order.
 var number = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-?(?:0|[1-9]\d*)(?:\.\d+)?$`) })
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
+	"github.com/tidemark-io/tidemark/internal/format/table/textnumbers"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -67,13 +68,8 @@ func (c *Converter) MixesOrdered(ctx context.Context, records []Record, table *a
 // CheckCompared returns an error if a new table would compare versions, minimums or maximums as text, although the definition has not
 // declared that type. They may be numbers, and "9" would then beat "10".
 func CheckCompared(spec protocol.IngestionSpec, table *arrow.Schema, options protocol.Options) error {
-	for _, f := range table.Fields() {
-		aggregate := options.Aggregates[f.Name]
-		isCompared := f.Name == options.VersionColumn || aggregate == "min" || aggregate == "max"
-		isDeclared := spec.Schema.Schema != nil && spec.Schema.HasField(f.Name)
-		if isCompared && !isDeclared && hasTextColumn(table, f.Name) {
-			return fmt.Errorf("column %q would be compared as text, in which 9 is greater than 10", f.Name)
-		}
+	if name := textnumbers.UndeclaredInMergeRule(options, table, spec.Schema.Schema); name != "" {
+		return fmt.Errorf("column %q would be compared as text, in which 9 is greater than 10", name)
 	}
 	return nil
 }

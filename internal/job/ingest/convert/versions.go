@@ -42,6 +42,7 @@ func (c *Converter) valueDestination(columns []arrow.Field) decode.Destination {
 	if c.debezium() {
 		return to
 	}
+	to.NoDefaults = true
 	coarse := routing.PartitionColumns(c.tableOptions.PartitionBy, arrow.NewSchema(columns, nil))
 	if declared := c.Declared(); declared != nil {
 		coarse = append(coarse, arrowcast.Names(declared)...)

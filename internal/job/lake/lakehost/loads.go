@@ -5,16 +5,18 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/engine/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 )
 
 // loadInterval is the least time between the starts of two rounds that loads cause.
 const loadInterval = time.Second
 
-// Refresh returns once the lake of a table that this node owns has its newest schema, and all rows that were acknowledged
+// Refresh returns once the lake of a table that this node owns has its newest schema, and all rows and trims that were acknowledged
 // before the call. It is for an engine's load of the table. Unlike [Host.Sync] it runs no round if nothing is missing, shares a
-// round with other calls, and does not wait for trims or compaction.
+// round with other calls, and does not wait for compaction.
 func (h *Host) Refresh(ctx context.Context, id meta.TableID) error {
 	if !h.o.Standalone { // the ends of idle buckets are in the metadata
 		if err := h.o.Meta.CatchUp(ctx); err != nil {
@@ -48,17 +50,18 @@ func (o *owner) catchesUpUnasked(ctx context.Context) bool {
 	if len(failed) > 0 {
 		return false
 	}
+	view := o.host.o.Meta.View()
 	running := o.loads.underWay()
-	if o.host.has(ctx, t, missing) {
+	if o.host.has(ctx, view, t, missing) {
 		return true
 	}
-	return running != nil && o.await(ctx, running) == nil && o.host.has(ctx, t, missing)
+	return running != nil && o.await(ctx, running) == nil && o.host.has(ctx, view, t, missing)
 }
 
-// has reports whether the current lake has a table's newest schema and has reached some targets.
-func (h *Host) has(ctx context.Context, t *tablecatalog.Table, targets []target) bool {
+// has reports whether the current lake has a table's newest schema and the trims of a view, and has reached some targets.
+func (h *Host) has(ctx context.Context, view *meta.State, t *tablecatalog.Table, targets []target) bool {
 	lake, err := h.current(ctx, t.ID)
-	if err != nil || lake == nil || lake.SchemaID() < t.Newest().ID {
+	if err != nil || lake == nil || lake.SchemaID() < t.Newest().ID || lacksTrims(view, t.Table, lake) {
 		return false
 	}
 	for _, target := range targets {
@@ -67,6 +70,24 @@ func (h *Host) has(ctx context.Context, t *tablecatalog.Table, targets []target)
 		}
 	}
 	return true
+}
+
+// lacksTrims reports whether a lake has rows that the table has lost, by a trim, to retention or with their partition.
+func lacksTrims(view *meta.State, t *meta.Table, lake *laketable.Table) bool {
+	for b := range lake.Offsets() {
+		id := bucketID(t, b)
+		if _, exists := view.Bucket(id); !exists {
+			return true
+		}
+		if t.Kind != meta.LogTable {
+			continue
+		}
+		extent, err := tablethost.ExtentOf(view, id)
+		if err != nil || lake.Start(b) < min(extent.Start, lake.Offset(b)) {
+			return true
+		}
+	}
+	return false
 }
 
 func (o *owner) await(ctx context.Context, c *copyResult) error {
@@ -80,7 +101,7 @@ func (o *owner) await(ctx context.Context, c *copyResult) error {
 	}
 }
 
-// copyResult is the outcome of the first part of a round, which commits new rows.
+// copyResult is the outcome of the first part of a round, which commits new rows and trims.
 type copyResult struct {
 	done chan struct{}
 	err  error // set before done is closed

@@ -113,6 +113,22 @@ func TestLoadFailsUnlessTheRowsAreCommitted(t *testing.T) {
 	})
 }
 
+func TestLoadSeesTrimsAndDroppedPartitions(t *testing.T) {
+	run(t, slowOptions(), func(r *rig) {
+		r.write("[1,1] [1,2] [2,3]")
+		r.mustLoad()
+		synctest.Wait()
+		r.trim(1)
+		r.mustLoad()
+		require.Equal(r, "[1,2] [2,3]", r.inLake())
+		synctest.Wait()
+		require.NoError(r, r.DDL.DropPartition(r.ctx, flightrpc.NamedPartition{Named: tableT, Key: "day=2"}))
+		r.mustLoad()
+		require.Equal(r, "[1,2]", r.inLake())
+		require.Zero(r, r.mustLoad())
+	})
+}
+
 func TestLoadCommitsNothingWithStaleReads(t *testing.T) {
 	run(t, slowOptions(), func(r *rig) {
 		require.NoError(r, r.alter(protocol.Alteration{LakeStaleReads: new(true)}))

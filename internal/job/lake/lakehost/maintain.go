@@ -17,6 +17,19 @@ import (
 // maintenanceTime is how long a round goes on compacting before new rows get their turn.
 const maintenanceTime = 20 * time.Second
 
+// trim removes what the table no longer has, without the compaction for which loads must not wait. It returns the buckets in which
+// that has failed, which [round.maintain] tries again and reports.
+func (r *round) trim(ctx context.Context) (bucketErrors, error) {
+	failed := bucketErrors{}
+	if !r.isLoaded || !lacksTrims(r.host.o.Meta.View(), r.table.Table, r.lake) {
+		return failed, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	_, err := r.compact(ctx, failed, func(meta.BucketID) laketable.Effort { return laketable.TrimOnly })
+	return failed, err
+}
+
 // maintain removes from the lake what the table no longer has, and compacts it. A bucket that fails is only trimmed until its
 // backoff has passed, since each try may read much.
 func (r *round) maintain(ctx context.Context) error {

@@ -100,6 +100,7 @@ func (o *owner) follow(t *tablecatalog.Table) {
 type roundPlan struct {
 	waiters  []chan<- error
 	copyRows bool
+	isLoaded bool
 	// interval is the time from the start of this round to that of the next.
 	interval time.Duration
 }
@@ -114,7 +115,7 @@ func (o *owner) plan() roundPlan {
 	loaded := o.loads.begin()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	p := roundPlan{waiters: o.waiters, copyRows: true, interval: o.freshness}
+	p := roundPlan{waiters: o.waiters, copyRows: true, isLoaded: loaded, interval: o.freshness}
 	if o.freshness <= 0 || o.freshness > maxPause {
 		staleByNextRound := o.host.o.Now().Sub(o.complete) > o.freshness-maxPause
 		p.copyRows = o.altered || loaded || len(o.waiters) > 0 || failing || staleByNextRound
@@ -177,6 +178,7 @@ func (o *owner) Run(ctx context.Context) error {
 func (o *owner) runRound(ctx context.Context, r *round, p roundPlan) error {
 	o.host.rounds.Add(1)
 	defer o.host.rounds.Add(-1)
+	r.isLoaded = p.isLoaded
 	err := o.job.Try(ctx, supervisor.Whole, func(ctx context.Context) error {
 		for {
 			// If a column was widened during the round, the next try begins by rewriting its files.

@@ -1,6 +1,7 @@
 package lakehost
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -34,6 +35,8 @@ type round struct {
 	sizes      map[meta.PartitionID]roundSize
 	// outdated names the files that a purge rewrites for their dropped columns.
 	outdated map[string]bool
+	// isLoaded is set if engines have asked for the round.
+	isLoaded bool
 	// isMaintained is set once trims and compaction have nothing left to do.
 	isMaintained bool
 }
@@ -66,7 +69,11 @@ func (r *round) run(ctx context.Context, copyRows bool) error {
 			return err
 		}
 	}
-	r.owner.loads.finish(r.incomplete)
+	failed, err := r.trim(ctx)
+	if err != nil {
+		return err
+	}
+	r.owner.loads.finish(cmp.Or(r.incomplete, failed.join(r.table.Table)))
 	if r.holdsUpWrites() {
 		return nil
 	}

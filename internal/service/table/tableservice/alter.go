@@ -19,7 +19,7 @@ import (
 )
 
 // AlterTable changes a table's columns or options. Before a column gets a type that may not hold all its values, they are read.
-// So are the times and decimals of a table that gets a lake.
+// So are the times and decimals of a table that gets a lake, and _rest before a client drops a column.
 func (s *DDL) AlterTable(ctx context.Context, body flightrpc.AlterTable) (*protocol.Table, error) {
 	return s.alterTable(ctx, body, false)
 }
@@ -27,7 +27,7 @@ func (s *DDL) AlterTable(ctx context.Context, body flightrpc.AlterTable) (*proto
 // alterTable involves the jobs that fill the table only for a client, since their own changes come here too.
 func (s *DDL) alterTable(ctx context.Context, body flightrpc.AlterTable, isForClient bool) (*protocol.Table, error) {
 	wantsLake := valueOr(body.Lake, false)
-	if body.Widen.Schema == nil && !wantsLake {
+	if body.Widen.Schema == nil && !wantsLake && (len(body.Drop) == 0 || !isForClient) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, CallTimeout)
 		defer cancel()
@@ -90,7 +90,7 @@ func (s *DDL) checkAlteration(ctx context.Context, t *tablecatalog.Table, a prot
 			return err
 		}
 	}
-	return nil
+	return s.checkRest(ctx, t, a.Drop)
 }
 
 // AlterForClient is [DDL.AlterTable], but refuses a staged table, since the swap would put the change in place unchecked.

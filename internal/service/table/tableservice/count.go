@@ -21,13 +21,13 @@ const (
 	smallBucketOffsets, smallPerLarge = 1 << 14, 10
 )
 
-// CountRows is [Plans.Count] as an action, with the warnings of the read.
+// CountRows is [Plans.Count] as an action, with [Feeds.CheckRead].
 func (s *Plans) CountRows(ctx context.Context, body flightrpc.CountRows) (protocol.Counted, error) {
 	counted, err := s.Count(ctx, body.Name, body.Selection)
-	if err == nil {
-		s.feeds.Warn(ctx, body.Name, []string{}, body.Filter)
+	if err != nil {
+		return counted, err
 	}
-	return counted, err
+	return counted, s.feeds.CheckRead(ctx, body.Name, []string{}, body.Filter)
 }
 
 // Count returns the number of rows that a read would return. The leaders of the buckets count them, and without a filter

@@ -44,8 +44,8 @@
 // A primary-key bucket keeps no earlier rows. So a read at earlier offsets scans the current rows, and undoes the changelog
 // since: a key's first change tells whether it had a row, and which.
 //
-// Ingestions, captures and views tell [Feeds] which tables they fill and read. It follows these chains for a read's warnings and
-// a job's lag, and keeps them until the metadata changes, so a healthy read only looks at its jobs' state in memory.
+// Ingestions, captures and views tell [Feeds] which tables they fill and read. It follows these chains for a read's warnings or
+// refusal, and for a job's lag, and keeps them until the metadata changes, so a healthy read only looks at its jobs' state in memory.
 //
 // A read of many buckets returns them in order, but reads small ones ahead, so that their requests to the store overlap. Rows that have
 // left the log come from the lake.

@@ -50,12 +50,15 @@ type Problem struct {
 	MayKnow func(context.Context) bool
 	// DelaysNothing means that the job goes on, so that those which read its table are not held up.
 	DelaysNothing bool
+	// Pause is the command that pauses the job. It is set if reads must fail, because the job needs a person or has not finished its
+	// first copy. A paused job has no such problem.
+	Pause string
 }
 
 // Feeder returns the jobs of one kind that fill a table, without I/O.
 type Feeder func(*meta.State, *tablecatalog.Table) []Feed
 
-// Feeds knows which jobs fill a table, directly or through other tables. From that come the warnings of reads, and the lag that a job
+// Feeds knows which jobs fill a table, directly or through other tables. From that come the warnings and refusals of reads, and the lag that a job
 // takes over from its sources.
 type Feeds struct {
 	access  *Access
@@ -172,6 +175,38 @@ func (s *Feeds) explain(ctx context.Context, path []string, p Problem) string {
 	return warning.Line(p.Message)
 }
 
+// refusal returns the error text for a problem that has a warning, or "" if reads succeed.
+func (s *Feeds) refusal(ctx context.Context, path []string, p Problem, message string) string {
+	const optOut = "ask for stale reads, as with SET VARIABLE stale_reads = true in SQL, or --stale-reads"
+	switch {
+	case p.Pause == "":
+		return ""
+	case !s.mayKnow(ctx, path, p):
+		return fmt.Sprintf("%s. To read its rows as they are, %s", message, optOut)
+	}
+	return fmt.Sprintf("%s. To read its rows as they are, run '%s', or %s", message, p.Pause, optOut)
+}
+
+type staleReadsKey struct{}
+
+// WithStaleReads returns a context whose reads get a warning where [Feeds.CheckRead] would refuse them.
+func WithStaleReads(ctx context.Context) context.Context {
+	return context.WithValue(ctx, staleReadsKey{}, true)
+}
+
+func refuseOutdated(ctx context.Context, all flightrpc.ReadWarnings) error {
+	refusal := all.Refusal()
+	if refusal == "" || ctx.Value(staleReadsKey{}) != nil {
+		return nil
+	}
+	return Outdated(refusal)
+}
+
+// Outdated returns the error of a read of a table that is known to be out of date.
+func Outdated(message string) error {
+	return flightrpc.WithReasons(Errorf(Precondition, "%s", message), flightrpc.Reason{Code: flightrpc.ReasonOutdated})
+}
+
 // warnings returns none to a caller who may not read the table.
 func (s *Feeds) warnings(ctx context.Context, t *tablecatalog.Table) (all flightrpc.ReadWarnings) {
 	chain := s.chain(t)
@@ -179,7 +214,8 @@ func (s *Feeds) warnings(ctx context.Context, t *tablecatalog.Table) (all flight
 		for _, p := range l.problems(ctx) {
 			message := s.explain(ctx, l.path, p)
 			for _, column := range affected(chain, l.name, p.Column) {
-				if w := (flightrpc.ReadWarning{Message: message, Column: column}); !slices.Contains(all, w) {
+				w := flightrpc.ReadWarning{Message: message, Column: column, Refusal: s.refusal(ctx, l.path, p, message)}
+				if !slices.Contains(all, w) {
 					all = append(all, w)
 				}
 			}
@@ -200,20 +236,26 @@ func (s *Feeds) ReadWarnings(ctx context.Context, name string) flightrpc.ReadWar
 	return s.warnings(ctx, t)
 }
 
-// Warn adds to the caller's warnings those for a read that was authorized. Nil columns stand for all, and the filter may be empty.
-// Listeners call it, and jobs do not: their reads have other rights than the caller's.
-func (s *Feeds) Warn(ctx context.Context, name string, columns []string, where string) {
-	t, err := s.catalog.Table(name)
-	if err != nil {
-		return
+// CheckRead fails with [Outdated] if the table of an authorized read is known to be out of date, and otherwise adds to the caller's
+// warnings. Nil columns stand for all, and the filter may be empty. Listeners call it, and jobs do not: their reads have other rights
+// than the caller's, and must be able to mend the table.
+func (s *Feeds) CheckRead(ctx context.Context, name string, columns []string, where string) error {
+	t, _ := s.catalog.Table(name)
+	if t == nil { // a topic
+		return nil
+	}
+	all := s.warnings(ctx, t)
+	if err := refuseOutdated(ctx, all); err != nil {
+		return err
 	}
 	warning.AddAll(ctx, s.SQLColumns(name).TextTypes.InFilter(where))
 	messages := textnumbers.InFilter(where, t.Newest().Schema)
-	if all := s.warnings(ctx, t); len(all) > 0 {
+	if len(all) > 0 {
 		predicate, _ := filter.Compile(where, t.Newest().Schema, time.Now()) // nil if it needs the changelog's column
 		messages = append(all.For(columns, predicate.Columns()), messages...)
 	}
 	warning.AddAll(ctx, messages)
+	return nil
 }
 
 // DeleteWarnings returns those for a delete of keys from a table that the caller has described, and may write to.

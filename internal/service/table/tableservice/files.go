@@ -72,6 +72,9 @@ func (s *Lakes) planFiles(ctx context.Context, id meta.TableID, at []protocol.Bu
 	if err := s.access.lease.Check(ctx); err != nil {
 		return flightrpc.FilePlan{}, err
 	}
+	if t, err := s.catalog.ByID(id); err == nil && s.access.checkRemaining(t, t.Newest()) != nil {
+		return withoutFiles("they have columns that were dropped"), nil
+	}
 	snapshot, err := s.lake.Snapshot(ctx, id)
 	if err != nil {
 		return flightrpc.FilePlan{}, err

@@ -86,7 +86,8 @@ func (s *Lakes) SyncTable(ctx context.Context, body flightrpc.OnLake) (protocol.
 }
 
 // RefreshLake returns once this node knows a version of a table's lake with every row that was acknowledged before the call, or
-// at once if the table has the option for stale reads. It needs only the right to read. The status has only the owner.
+// at once if the table has the option for stale reads. It needs only the right to read, and fails as
+// [Feeds.CheckRead] does. The status has only the owner.
 func (s *Lakes) RefreshLake(ctx context.Context, body flightrpc.OnLake) (protocol.LakeStatus, error) {
 	ctx, cancel := s.nodes.UntilStopped(ctx)
 	defer cancel()
@@ -96,6 +97,9 @@ func (s *Lakes) RefreshLake(ctx context.Context, body flightrpc.OnLake) (protoco
 	}
 	if t.Options.LakeStaleReads {
 		return protocol.LakeStatus{Owner: s.lake.Owner(t.Table)}, nil
+	}
+	if err := s.plans.feeds.CheckRead(ctx, t.Name, nil, ""); err != nil {
+		return protocol.LakeStatus{}, err
 	}
 	status, err := onOwner(ctx, s, flightrpc.ActionRefreshLake, body, forwardedName(body), func(id meta.TableID) (protocol.LakeStatus, error) {
 		return protocol.LakeStatus{Owner: s.nodes.self()}, s.lake.Refresh(ctx, id)

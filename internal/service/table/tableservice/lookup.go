@@ -57,9 +57,14 @@ func (s *Lookups) OpenLookup(ctx context.Context, command flightrpc.Lookup) (*Lo
 // Schema returns the columns of the rows. Find fails with [ErrSchemaChanged] once they are out of date.
 func (l *Lookup) Schema() *arrow.Schema { return l.table.Newest().Schema }
 
-// Warn is [Feeds.Warn] for the rows that [Lookup.Find] returns.
-func (l *Lookup) Warn(ctx context.Context, columns []string) {
-	warning.AddAll(ctx, l.lookups.feeds.warnings(ctx, l.table).For(columns, nil))
+// CheckRead is [Feeds.CheckRead] for the rows that [Lookup.Find] returns. A lookup in a bucket is a part of another node's, which decides.
+func (l *Lookup) CheckRead(ctx context.Context, columns []string) error {
+	all := l.lookups.feeds.warnings(ctx, l.table)
+	if err := refuseOutdated(ctx, all); err != nil && l.command.Bucket == nil {
+		return err
+	}
+	warning.AddAll(ctx, all.For(columns, nil))
+	return nil
 }
 
 // Found is the result of a lookup.
@@ -146,6 +151,9 @@ func (l *Lookup) MatchKeys(input *arrow.Schema) error {
 }
 
 func (l *Lookup) find(ctx context.Context, keys arrow.RecordBatch, limit int) (arrow.RecordBatch, error) {
+	if err := l.lookups.access.checkRemaining(l.table, l.table.Newest()); err != nil {
+		return nil, err
+	}
 	keys, err := l.converter.Convert(keys)
 	if err != nil {
 		return nil, err

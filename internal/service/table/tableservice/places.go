@@ -7,11 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
-
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
-	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -137,23 +133,9 @@ func (p *purge) purgeBuckets(ctx context.Context) error { return p.eachBucket(ct
 
 // searchRest only reports, since a purge changes no current row.
 func (p *purge) searchRest(ctx context.Context) error {
-	newest := p.table.Newest()
-	at := newest.Schema.FieldIndices(decode.RestColumn)
 	changes := RestChangesOf(p.table, protocol.Reshape{})
 	dropped := changes.dropped()
-	if len(dropped) == 0 || len(at) == 0 || newest.Schema.Field(at[0]).Type.ID() != arrow.STRING || p.purges.catalog.IsView(p.table.ID) {
-		return nil
-	}
-	found := false
-	err := p.purges.ddl.eachStored(ctx, p.table, newest.At(at), func(_ meta.BucketID, rows arrow.RecordBatch) error {
-		texts := rows.Column(0).(*array.String)
-		for row := 0; row < texts.Len() && !found; row++ {
-			if texts.IsValid(row) {
-				_, found = changes.Apply([]byte(texts.Value(row)))
-			}
-		}
-		return nil
-	})
+	found, err := p.purges.ddl.restHasDropped(ctx, p.table, changes)
 	if found {
 		p.leave(fmt.Sprintf("the column _rest has values of dropped columns (%.200s); to remove them, run: %s && %s", strings.Join(dropped, ", "),
 			cmdline.Join("tidemark", "table", "rebuild", p.table.Name), cmdline.Join("tidemark", "table", "purge", p.table.Name, "--execute")))

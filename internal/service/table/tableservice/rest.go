@@ -49,8 +49,8 @@ func RestChangesOf(t *tablecatalog.Table, shape protocol.Reshape) RestChanges {
 			}
 		}
 	}
+	all.drop(shape.Drop, "")
 	for former, change := range all {
-		change.isDropped = change.isDropped || slices.Contains(shape.Drop, change.name)
 		change.name = routing.Renames(shape.Rename).Name(change.name)
 		all[former] = change
 	}
@@ -61,6 +61,15 @@ func RestChangesOf(t *tablecatalog.Table, shape protocol.Reshape) RestChanges {
 		}
 	}
 	return all.effective(slices.DeleteFunc(added, func(f namedField) bool { return slices.Contains(shape.Drop, f.name) }))
+}
+
+// drop marks the columns and fields with some present paths, such as "address.city". The paths of c begin with prefix.
+func (c RestChanges) drop(paths []string, prefix string) {
+	for former, change := range c {
+		change.isDropped = change.isDropped || slices.Contains(paths, prefix+change.name)
+		change.fields.drop(paths, prefix+change.name+".")
+		c[former] = change
+	}
 }
 
 func namedColumns(v arrowcast.Version) (columns []namedField) {
@@ -135,6 +144,17 @@ func (c RestChanges) effective(added []namedField) RestChanges {
 		}
 	}
 	return left
+}
+
+// Renamed returns the present names of the columns that have had others, by those.
+func (c RestChanges) Renamed() map[string]string {
+	renamed := map[string]string{}
+	for former, change := range c {
+		if !change.isDropped && change.name != former {
+			renamed[former] = change.name
+		}
+	}
+	return renamed
 }
 
 // dropped returns the sorted paths, such as "address.city", of the dropped columns and fields.

@@ -58,7 +58,10 @@ func (s *Scans) selectColumns(ctx context.Context, t flightrpc.Scan, table *tabl
 	c.tested = withFilterColumns(version, version.At(nil), c.filter)
 	c.selected = withFilterColumns(version, c.sent, c.filter)
 	c.mustDecode = t.Changes || t.Count || c.filter != nil
-	return c, nil
+	if t.WithDropped {
+		return c, onCluster(ctx, "")
+	}
+	return c, s.access.checkRemaining(table, c.selected)
 }
 
 func (s *Scans) scannedVersion(ctx context.Context, t flightrpc.Scan, table *tablecatalog.Table) (arrowcast.Version, error) {

@@ -2,7 +2,6 @@ package objecttopic
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -13,7 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
-	"github.com/tidemark-io/tidemark/internal/format/table/routing"
+	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
@@ -45,26 +44,10 @@ func describeChangelog(tables *tablecatalog.Catalog, id meta.TableID, schemaID i
 
 // describeReplaced returns the newest version of a table that rebuilds have replaced, as the topic of the present table shows it.
 func describeReplaced(old, present *tablecatalog.Table) *changelogSchema {
-	renames, _ := routing.RenamesSince(present.Lifecycle.Predecessors, uint64(old.ID))
-	version := old.Newest()
-	var positions []int
-	for _, f := range version.Schema.Fields() {
-		positions = append(positions, positionOfFirst(present, renames.Name(f.Name)))
-	}
-	s := newChangelogSchema(old, version)
+	s := newChangelogSchema(old, old.Newest())
 	s.table = present.Name
-	s.show(version, version.WithinOther(present.Newest(), positions, s.key))
+	s.show(old.Newest(), old.Remaining(present, decode.RestColumn))
 	return s
-}
-
-// positionOfFirst returns where a table now has the first column that had a name, or -1.
-func positionOfFirst(t *tablecatalog.Table, name string) int {
-	for _, version := range t.Versions {
-		if at := version.Schema.FieldIndices(name); len(at) > 0 {
-			return slices.Index(t.Newest().Fields, version.Fields[at[0]])
-		}
-	}
-	return -1
 }
 
 func newChangelogSchema(t *tablecatalog.Table, version arrowcast.Version) *changelogSchema {

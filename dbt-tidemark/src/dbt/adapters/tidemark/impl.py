@@ -72,16 +72,16 @@ class TidemarkAdapter(PostgresAdapter):
         return self._incremental_runs[unique_id].build(sql, is_incremental)
 
     @available
-    def build_model(self, target: BaseRelation, sql: str, full_refresh: bool, keeps_equal: bool) -> AdapterResponse:
-        """With keeps_equal, a table stays if the new one has the same rows."""
+    def build_model(self, target: BaseRelation, sql: str, full_refresh: bool, keeps_equal: bool, options: str = "") -> AdapterResponse:
+        """With keeps_equal, a table stays if the new one has the same rows. options is the WITH of a materialized view."""
         self.staged_relation(target)  # refuses a name that is too long for the next run
         existing = self._existing(target)
         if existing is None:
-            return self._create(target, sql)
+            return self._create(target, sql, options)
         if existing.is_materialized_view and target.is_materialized_view and not full_refresh:
-            return self.execute(f"create or replace materialized view {target} as {sql}")[0]  # which keeps an unchanged one
+            return self.execute(f"create or replace materialized view {target}{options} as {sql}")[0]  # which keeps an unchanged one
         with self._replacing(target, keeps_equal and not full_refresh) as staged:
-            return self._create(staged, sql)
+            return self._create(staged, sql, options)
 
     @available
     def build_seed(self, target: BaseRelation, columns: list[str], rows: Sequence[Sequence[Any]], full_refresh: bool) -> AdapterResponse:
@@ -114,9 +114,9 @@ class TidemarkAdapter(PostgresAdapter):
     def _existing(self, target: BaseRelation) -> BaseRelation | None:
         return self.get_relation(target.database, target.schema, target.identifier)
 
-    def _create(self, relation: BaseRelation, sql: str) -> AdapterResponse:
+    def _create(self, relation: BaseRelation, sql: str, options: str = "") -> AdapterResponse:
         try:
-            return self.execute(f"create {staging.kind(relation)} {relation} as {sql}")[0]
+            return self.execute(f"create {staging.kind(relation)} {relation}{options} as {sql}")[0]
         except DbtDatabaseError as error:
             reason, was_created, _ = error.msg.partition(". The view was created")
             if not was_created:

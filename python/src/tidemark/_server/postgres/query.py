@@ -34,7 +34,7 @@ from .rewrite import rewrite
 from .session import CORRECTS_CALLS, IS_STRICT, SETTING, Session, notice_of, refusal
 from .tokens import respelled, with_values
 
-_VARIABLES = {"cut_nanoseconds": False, "whole_transactions": True}  # which the engine reads, with their defaults
+_VARIABLES = {"cut_nanoseconds": False, "stale_reads": False, "whole_transactions": True}  # which the engine reads, with their defaults
 _MAX_PLANS = 64
 _LIKELY_TYPES = ("VARCHAR", "DECIMAL", "INTERVAL", "TIMESTAMPTZ", "BIGINT")
 
@@ -238,7 +238,7 @@ def _settings(session: dict[str, Any], cursor: duckdb.DuckDBPyConnection) -> lis
     if (zone := session["settings"]["timezone"]) != "UTC":
         settings.append(f"SET SESSION TimeZone = {quote_text(zone)}")
     for name, usual in _VARIABLES.items():
-        if (is_on := session["settings"][name] == "on") != usual:
+        if (is_on := session["settings"].get(name) == "on") != usual:
             settings.append(f"SET VARIABLE {quote_name(name)} = '{str(is_on).lower()}'::BOOLEAN")
     if session["schemas"] not in ([], ["default"]):
         schemas = [quote_name(schema) for schema in session["schemas"]]

@@ -205,7 +205,7 @@ class Planner:
             raise InvalidError(f"{wanted[0]} could be {' or '.join(exact)}")
         return exact[0]
 
-    def plan(self, primary_key: list[str], null_keys: bool) -> tuple[Document, pa.Schema]:
+    def plan(self, primary_key: list[str], null_keys: bool, drops_expired: bool = False) -> tuple[Document, pa.Schema]:
         """Returns the server's document of the plan, and the columns of the view."""
         program = self._program
         shape = Shape(self._tables, self._name_of)
@@ -221,6 +221,9 @@ class Planner:
             reason = self._choose_for_union(chosen if is_own_key else unique)
         else:
             reason = self._choose(shape, result, chosen if is_own_key else [])
+        if program.kind == APPEND and drops_expired and self._tables[program.main].expires:  # a log cannot lose just those rows
+            program.kind, program.only_adds = RECOMPUTE, True
+            reason = f"new rows of {program.main} only add to its rows, and those that expire must leave it"
         if program.kind == ADD and any(table.expires for table in self._tables.values()):  # so no null will change its keys later
             null_keys = True
         lineage = self._lineage()  # before the stream, which keeps the cursor busy
@@ -230,7 +233,7 @@ class Planner:
         schema, _ = self._session.stream(program.with_key(rows))
         if own := schema.names[len(program.names) :]:
             self._notes.append(f"The view has hidden columns for its key and its rounds: {', '.join(own)}.")
-        self._note_retention()
+        self._note_retention(drops_expired)
         scans = self._note_scans()
         document = {"kind": program.kind, "reason": reason, "scans": scans, "sources": list(self._tables)}
         document |= {"key": program.key, "bucket_key": bucket_key, "notes": self._notes, "columns": program.columns}
@@ -411,9 +414,9 @@ class Planner:
         self._notes += dict.fromkeys([*always, *sometimes])
         return bool(always)
 
-    def _note_retention(self) -> None:
+    def _note_retention(self, drops_expired: bool) -> None:
         for name, table in self._tables.items():
-            if table.expires and self._program.kind in (ADD, APPEND):
+            if table.expires and not drops_expired and self._program.kind in (ADD, APPEND):
                 self._notes.append(f"The view keeps what it has made of the rows of {name} after they expire.")
             elif table.expires:
                 self._notes.append(f"When rows of {name} expire, the view is computed again without them.")

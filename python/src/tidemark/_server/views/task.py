@@ -96,7 +96,7 @@ def _plan(session: Session, database: Database, opened: _Opener, task: Document)
     inherited = task.get("inherited_columns", {})
     meaning = _meaning(database, opened, task, names)
     planner = Planner(session, meaning.translation.query, names, lambda name: _describe(opened, name, inherited.get(name)), meaning.views)
-    plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False))
+    plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("drops_expired", False))
     plan |= {"query": meaning.translation.query, "dialect": meaning.translation.dialect, "lineage": meaning.completed(plan["lineage"])}
     if inherited:
         renamed = former_columns(_program(task["program"]), Program.of(plan["program"]))
@@ -184,7 +184,7 @@ class _Input:
         return self._conformed(list(fetch(self._source.connection, endpoints)), schema)
 
     def lookup(self, keys: pa.Table) -> pa.Table:
-        found = self._database._lookup(self._table, keys).to_batches() if keys.num_rows else []
+        found = self._database._lookup(self._table, keys, quiet=True).to_batches() if keys.num_rows else []
         return self._conformed(found, self.schema)
 
     def _conformed(self, batches: list[pa.RecordBatch], schema: pa.Schema) -> pa.Table:

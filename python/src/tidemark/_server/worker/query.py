@@ -11,13 +11,12 @@ import pyarrow as pa
 from ..._connection import Document
 from ..._errors import InvalidError, NotFoundError
 from ..._pushdown import quote_text
-from ..._sql import Engine, _views
+from ..._sql import Engine, _views, changed_by
 from ..._sqlchange import Change
 from ..._sqlclauses import changed_table
 from ..._sqlhidden import unnamed
 from ..._sqlnames import in_duckdb_terms, may_name_a_catalog
 from ..._sqlresult import Rows, check_types, rows_of, without_dictionaries
-from ..._sqltarget import DELETE
 from ..._sqltypes import readable
 from ..._sqlwrite import Write
 from ..._statement import Statement, split
@@ -186,8 +185,7 @@ class Query:
         return cursor
 
     def _relation(self, text: str, parameters: dict[str, Any] | None, frames: Mapping[str, Any] | None = None) -> duckdb.DuckDBPyRelation:
-        is_exact = isinstance(self.write, Change) or (self.write is not None and self.write.command == DELETE)
-        relation = self._engine.query(text, parameters, frames or {}, is_exact)
+        relation = self._engine.query(text, parameters, frames or {}, changed_by(self.write))
         if relation is None:
             raise InvalidError(_NO_QUERY)
         check_types(relation)

@@ -49,7 +49,9 @@
     {{ return(adapter.build_incremental(model.unique_id, sql, is_incremental())) }}
   {% endif %}
   {% set keeps_equal = relation.is_table and adapter.feeds_materialized_view(model.unique_id, graph.nodes) %}
-  {{ return(adapter.build_model(relation, sql, should_full_refresh(), keeps_equal)) }}
+  {% set keep_expired = config.get('keep_expired') if relation.is_materialized_view else none %}
+  {% set options = '' if keep_expired is none else ' with (keep_expired = ' ~ keep_expired ~ ')' %}
+  {{ return(adapter.build_model(relation, sql, should_full_refresh(), keeps_equal, options)) }}
 {% endmacro %}
 
 {% macro tidemark_build_seed(relation) %}
