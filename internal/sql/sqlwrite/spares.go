@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Creating and dropping a staged table costs a small statement more than its rows do. So while such statements follow each other, a load
@@ -80,6 +81,9 @@ func (s *Service) newSmallLoad(ctx context.Context, t *tablecatalog.Table, schem
 	if !tablecatalog.HasLocks(s.o.Meta.View()) { // a node of release 0.10.0 would append the table from its start
 		return s.newLoad(ctx, t)
 	}
+	if mayIgnoreRows(t) {
+		return s.newLoad(ctx, t)
+	}
 	key := spareKey{target: t.ID, schema: schema}
 	found := s.spares.take(key, nil)
 	if found == nil || found.staged == nil || !s.isUsable(found) {
@@ -96,6 +100,12 @@ func (s *Service) newSmallLoad(ctx context.Context, t *tablecatalog.Table, schem
 	l.first = found.end
 	l.earlierBytes = found.bytes
 	return l
+}
+
+// mayIgnoreRows reports whether a write may change nothing in a bucket, which then does not record its offsets. A recovery that
+// repeats such a load after a later delete would bring the row back. Only the drop of a staged table is saved before later writes.
+func mayIgnoreRows(t *tablecatalog.Table) bool {
+	return t.Options.Merge == protocol.MergeFirst || t.Options.VersionColumn != ""
 }
 
 // isUsable gives a spare up if others have dropped its table, or have taken its load over.

@@ -151,3 +151,35 @@ func TestEveryOrderOfTwoLoadsThatShareATableAndTheirTakeover(t *testing.T) {
 		}
 	})
 }
+
+// A recovery can keep a later write and lose the end of a load, unless that has changed the tables.
+func TestALoadThatARecoveryRepeatsBringsBackNoDeletedRow(t *testing.T) {
+	first := protocol.Options{PrimaryKey: []string{"id"}, PartitionBy: []string{"id"}, Merge: protocol.MergeFirst}
+	versioned := protocol.Options{PrimaryKey: []string{"id"}, PartitionBy: []string{"id"}, VersionColumn: "n"}
+	for rule, options := range map[string]protocol.Options{"sum": summed, "first": first, "version": versioned} {
+		t.Run(rule, func(t *testing.T) {
+			withTables(t, func(t *testing.T, r *rig) {
+				r.create(options)
+				r.expect(threeRowsWith(2), ok)
+				var saved *meta.State
+				r.node.Meta.AfterPropose(func(_ context.Context, before *meta.State, commands []meta.Command) error {
+					if storecatalog.MustSave(before, commands) {
+						saved = r.node.Meta.View()
+					}
+					return nil
+				})
+				r.expect(threeRowsWith(1), ok, "delete from t where id = 1", ok)
+				want := r.rows("t")
+				if view := r.node.Meta.View(); view.SameTables(saved) {
+					committed := tablecatalog.Loads(saved)[0]
+					committed.Version = tablecatalog.Loads(view)[0].Version
+					require.NoError(t, r.service.putLoad(r.ctx, committed))
+				}
+				r.runJobs()
+				r.pass(time.Minute)
+				r.requireNoLoad()
+				require.Equal(t, want, r.rows("t"))
+			})
+		})
+	}
+}
