@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 )
 
@@ -37,6 +38,28 @@ func TestATemporaryTableHidesAnotherOnlyFromItsSession(t *testing.T) {
 		tables.Close(r.ctx)
 		require.Equal(t, []string{"default.t"}, r.node.Catalog.Names(""))
 		require.Error(t, r.node.Catalog.CheckDatabase(tables.Database))
+	})
+}
+
+func TestATemporaryTableStillHidesAnotherOnceItsRightIsRevoked(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.expect("create table t (id int8 primary key, n int8)", ok, threeRows, ok)
+		nobody := auth.Nobody().Authorizer
+		rights := auth.Authorizer{ACLs: nobody.ACLs, IsSuper: nobody.IsSuper, Denied: nobody.Denied, AllowUnprotected: true}
+		owner, _ := r.withTemporary(&auth.Session{Principal: auth.User("ana"), Authorizer: &rights})
+		denial := auth.ACL{
+			Type: auth.TopicResource, Name: auth.TemporaryTables, Pattern: auth.Literal,
+			Principal: auth.Everyone, Host: auth.Wildcard, Operation: auth.Create, Permission: auth.Deny,
+		}
+		onCluster := denial
+		onCluster.Type = auth.Cluster().Type
+		onCluster.Name = auth.Cluster().Name
+		rights.ACLs = func() *auth.Index { return auth.NewIndex([]auth.ACL{denial, onCluster}) }
+		for _, statement := range []string{"delete from t where id = 1", "drop table t"} {
+			_, err := r.service.Run(owner.ctx, Parse(statement, true), owner.session)
+			require.Equal(t, tableservice.Denied, tableservice.KindOf(err), statement)
+		}
+		require.Equal(t, allThree, r.rows("t"))
 	})
 }
 

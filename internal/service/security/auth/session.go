@@ -112,7 +112,8 @@ func (s *Session) Allowed(op Operation, r Resource) bool {
 	r = r.governing()
 	switch {
 	case r.Type == TopicResource && IsTemporary(r.Name):
-		return s.Unrestricted() || (!s.isOthersTemporary(r) && s.MayCreate(TemporaryTables))
+		// It stays visible after a revocation, or the session's statements would change the table that it hides.
+		return s.Unrestricted() || (!s.isOthersTemporary(r) && (op == Describe || s.MayCreate(TemporaryTables)))
 	case s.Scope != nil && !s.Scope.permits(op, r):
 		return false
 	case s.isExempt():
