@@ -336,6 +336,16 @@ class Changes(Scene):
         self.ours.cursor().executemany(statement, rows)
         self.assertEqual(self.ours.execute("select id from t order by id").fetchall(), [(1,), (2,)])
 
+    def test_a_view_of_its_table_refuses_only_a_batch_that_reads_it(self) -> None:
+        self.create("id")
+        for statement in "create schema staging", "create view staging.t as select id from t", "create view n as select id from t":
+            self.ours.execute(statement.encode())
+        self.ours.cursor().executemany("insert into t (id, n) values (%s, %s + 1)", [(1, 1), (2, 2)])
+        for query in "select max(id) + %s from staging.t", "select max(id) + %s from n", "((select 1 where false) union select max(id) + %s from t)":
+            with self.assertRaisesRegex(psycopg.Error, "reads its own table"):
+                self.ours.cursor().executemany(f"insert into t (id) {query}".encode(), [(1,), (1,)])
+        self.assertEqual(self.ours.execute("select id from t order by id").fetchall(), [(1,), (2,)])
+
     def test_a_query_with_several_changes_is_refused_before_the_first(self) -> None:
         self.create("id")
         self.ours.execute("insert into t (id) values (1)")

@@ -160,7 +160,7 @@ func (c *session) writeTogether(portals []*portal) (counts []int64, err error) {
 	}
 	c.isWriting.Store(true)
 	inWorkers := func() (err error) {
-		if portals[0].statement.tokens.changeVerb() == "insert" {
+		if portals[0].statement.tokens.changeVerb() == "insert" && c.server.o.SQL.Writes().JoinsBatches() {
 			counts, err = c.insertInWorkers(portals)
 		}
 		return err

@@ -31,7 +31,7 @@ func (s *Server) ExecutePrepared(ctx context.Context, prepared []byte, values Va
 		return 0, err
 	case values == nil:
 		return s.Execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters})
-	case sqlwrite.IsInsert(h.Query) && s.writes != nil:
+	case sqlwrite.IsInsert(h.Query) && s.writes != nil && s.writes.JoinsBatches():
 		return s.insertTogether(ctx, h, values)
 	}
 	done := 0

@@ -2,7 +2,6 @@ package sqlwrite
 
 import (
 	"context"
-	"errors"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -24,6 +23,9 @@ func IsInsert(text string) bool {
 	p.skipWith()
 	return p.is("insert")
 }
+
+// JoinsBatches reports whether [Service.Together] may be used. A worker on a node of release 0.10.0 would not say that a statement reads its table.
+func (s *Service) JoinsBatches() bool { return tablecatalog.HasLocks(s.o.Meta.View()) }
 
 // Together stores as one statement the rows of all INSERTs that run opens with its context. They must have the same text, and
 // follow each other. After a conflict, run is called again.
@@ -102,7 +104,7 @@ func (b *batch) openChange(s *Service, t *tablecatalog.Table, r Request, schema 
 func (b *batch) finish(cause error) error {
 	w := b.write
 	switch {
-	case w == nil || errors.Is(cause, ErrBatchReadsTable):
+	case w == nil:
 		return cause
 	case b.insert != nil:
 		_, err := b.insert.Finish(cause)

@@ -54,12 +54,12 @@ class Write:
             return request, (pa.schema([("none", pa.bool_())]), iter(()))
         if self.command == CREATE or self._table is None:
             request["if_not_exists"] = self._target.if_not_exists
-            return request, self._created(run(self._query(), parameters))
+            return request, self._created(run(self.query(), parameters))
         table = self._table
         request["table_id"] = table.id
         if self.command == INSERT:
             request |= {"upserts": True} if self.upserts else {}
-            schema, batches = rows_of(self._inserted(run(self._query(), parameters), table))
+            schema, batches = rows_of(self._inserted(run(self.query(), parameters), table))
             if self._reads_table(self._target.rest):  # a scan that begins late would find the new rows
                 batches = iter(list(batches))
             return request, (schema, batches)
@@ -75,7 +75,7 @@ class Write:
         request["where"], values = filter_of(matching, table, run, parameters)
         return request, values
 
-    def _query(self) -> str:
+    def query(self) -> str:
         """The parentheses keep any other statement from running."""
         return f"({self._target.rest}\n)"
 

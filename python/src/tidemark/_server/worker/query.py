@@ -74,18 +74,19 @@ class Query:
 
     def join_batch(self, pending: pa.Table | None) -> bool:
         """Takes what the earlier executions of an INSERT have written. Reports whether a query of it reads the table, and would miss that."""
-        own = 0
+        assert isinstance(self.write, Change | Write)
         if isinstance(self.write, Change):
             self.write.pending = pending
-            own = 1  # the rows for ON CONFLICT
-        assert isinstance(self.write, Change | Write)
-        statement = Statement(self._text)
-        if any(self.write.name in view.sources for view in self._engine._views_for([statement]).values()):
-            return True
+            statement, allowed = Statement(self._text), 1  # the rows for ON CONFLICT
+        else:
+            statement, allowed = Statement(self.write.query()), 0
         database, _, table = self.write.name.lower().partition(".")
         schemas = {"", database, *(("main", "public") if database == "default" else ())}
-        named = [node for node in statement.nodes if node.type == "BASE_TABLE" and node.table_name.lower() == table]
-        return statement.computes_names() or sum(node.get("schema_name", "").lower() in schemas for node in named) > own
+        read = [(node.get("schema_name", "").lower(), node.table_name.lower()) for node in statement.nodes if node.type == "BASE_TABLE"]
+        others = [name for schema, name in read if name != table or schema not in schemas]
+        if statement.computes_names() or len(read) - len(others) > allowed:
+            return True
+        return any(self.write.name in view.sources for view in self._engine._list_views(set(others)).values())
 
     def returning(self, values: pa.Table | None) -> Document:
         """Returns what the server must know of a write's RETURNING."""
