@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 )
@@ -48,7 +49,8 @@ func failure(cause error, outcome string, mayHaveStored bool) error {
 	if mayHaveStored && (kind == tableservice.Unavailable || kind == tableservice.NotLeader) { // which clients would repeat
 		kind = tableservice.Aborted
 	}
-	err := tableservice.Errorf(kind, "%.700s. %s", strings.TrimRight(tableservice.Message(cause), ". \n"), outcome)
+	message := strings.ReplaceAll(tableservice.Message(cause), flightrpc.UnknownOutcome, "")
+	err := tableservice.Errorf(kind, "%.700s. %s", strings.TrimRight(message, ". \n"), outcome)
 	if coded, ok := errors.AsType[*pgtypes.Error](cause); ok {
 		err = codedError{code: coded.Code, err: err}
 	} else if code := sqlrows.SQLState(cause); code != "" {

@@ -190,6 +190,8 @@ func (s *watchedStream) explain(err error) error {
 	if cause == "" {
 		return err
 	}
-	return status.Errorf(codes.Unavailable, "lost the connection to the node at %s (%s); a read can be repeated, but a change may have been made",
-		s.conn.node.Address, cause)
+	return status.Errorf(codes.Unavailable, "lost the connection to the node at %s (%s)%s", s.conn.node.Address, cause, UnknownOutcome)
 }
+
+// UnknownOutcome ends the error of a lost connection, also in the Python package. A caller that knows the outcome leaves it out.
+const UnknownOutcome = "; a read can be repeated, but a change may have been made"
