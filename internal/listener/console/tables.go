@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,7 +29,7 @@ func (r *request) listTables() (any, error) {
 		if err == nil {
 			tables = append(tables, object{
 				"name": t.Name, "columns": t.Schema().NumFields(), "buckets": len(t.Buckets) + t.OmittedBuckets,
-				"options": t.Options, "created": t.CreatedMs,
+				"options": t.Options, "created": t.CreatedMs, "internal": slices.Contains(listed.Internal, name),
 			})
 		}
 	}

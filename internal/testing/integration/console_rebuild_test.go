@@ -78,6 +78,7 @@ func TestConsole_AReaderSeesARebuildAndItsOldTableButChangesNothing(t *testing.T
 	admin.expect(http.StatusOK, "POST table/rebuild?name=orders", `{"buckets":2}`)
 	old := gjson.Get(admin.await("GET table/rebuild?name=orders", "rebuild.state", `"done"`), "rebuild.old_table").Str
 	carol.expect(http.StatusForbidden, "GET table/rows?name="+old, "")
+	admin.has("GET tables", "", "tables.#(internal==true)#.name", `["`+old+`"]`)
 
 	for _, name := range []string{"default.orders", "orders"} {
 		admin.expect(http.StatusOK, "POST acl", `{"principal":"User:carol","permission":"allow","operation":"read","resource":"topic","name":"`+name+`","pattern":"literal"}`)

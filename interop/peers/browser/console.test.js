@@ -139,6 +139,10 @@ async function rebuilds() {
   await loading(() => page.getByRole("link", { name: /prices__old_/ }).click());
   await see("belongs to a rebuild of");
   assert.equal(await page.getByRole("button", { name: "Rebuild" }).count(), 0);
+  await visit("sql");
+  const names = await role("combobox", "Insert a table's name").textContent();
+  assert.match(names ?? "", /prices/);
+  assert.doesNotMatch(names ?? "", /__old_/);
 }
 
 async function records() {

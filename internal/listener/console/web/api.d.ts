@@ -47,7 +47,8 @@ declare namespace API {
     partition: string; bucket: number; leader: number; log_start?: number; high_watermark?: number;
     bytes?: number; live_bytes?: number; stored_bytes?: number;
   }
-  interface TableSummary { name: string; columns: number; buckets: number; options: TableOptions; created: number }
+  /** `internal` marks a table that the server keeps for another one, such as the old table of a rebuild. */
+  interface TableSummary { name: string; columns: number; buckets: number; options: TableOptions; created: number; internal: boolean }
   interface Table { id: number; name: string; options: TableOptions; schemas: Column[][]; buckets: Bucket[]; may: { read: boolean; delete: boolean } }
   /** What reads or fills a table or topic. */
   interface Dependent { kind: "ingestion" | "capture" | "view"; name: string }

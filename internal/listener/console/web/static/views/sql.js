@@ -38,19 +38,23 @@ function sqlName(name) {
 /** @param {string} name database.table */
 export const firstRows = (name) => `select * from ${sqlName(name)} limit 100`;
 
+/** As in SQL's own catalog, the old and staged copies of tables are left out. @param {API.Answers["GET tables"]} listed */
+const offered = ({ tables }) => tables.filter((table) => !table.internal);
+
 /** A statement in the URL is never run unasked, since a link can come from anyone. @param {View} view */
 export async function sql(view) {
   const editor = h("textarea", { className: "editor", ariaLabel: "Statement", spellcheck: false, autocapitalize: "off", placeholder: "select …" });
   const columnsOf = async (/** @type {string} */ name) => ((await call("GET table", { name }, undefined, view.signal)).schemas.at(-1) ?? []).map((column) => column.name);
   const offers = completion(editor, columnsOf), names = select([]), welcome = firstTable(view);
-  const showTables = (/** @type {API.Answers["GET tables"]} */ { tables }) => {
+  const showTables = (/** @type {API.Answers["GET tables"]} */ listed) => {
+    const tables = offered(listed);
     const options = [h("option", { value: "" }, "Insert a table's name"), ...tables.map(({ name }) => h("option", {}, name))];
     if (names.textContent !== h("div", {}, options).textContent) fill(names, options); // which closes an open list
     names.hidden = tables.length === 0;
     welcome.hidden = tables.length > 0 || !view.session.describe_cluster;
     offers.setTables(tables.map(({ name }) => name));
   };
-  const { tables } = await view.watch("GET tables", showTables);
+  const tables = offered(await view.watch("GET tables", showTables));
   editor.value = view.param("statement") || draft || (tables.length ? firstRows(tables[0].name) : "");
 
   let isInURL = view.params.has("statement");
