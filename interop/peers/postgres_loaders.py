@@ -123,6 +123,18 @@ class Loaders(Scene):
                     self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
                 self.assert_same("select id, note, total, placed, day, paid, token, extra from raw.orders order by id", count)
 
+    def test_sling_is_refused_a_merge_and_the_table_keeps_its_rows(self) -> None:
+        program, env = sling(self.stack, self.urls[1])
+        self.sql("create table orders as select 1 as id, 'new' as note")
+        with psycopg.connect(self.plain_url, autocommit=True) as db:
+            db.execute("create table raw.orders as select 1 as id, 'old' as note")
+            command = [program, "run", "--src-conn", "SOURCE", "--src-stream", "public.orders", "--tgt-conn", "TARGET", "--tgt-object", "raw.orders"]
+            command += ["--mode", "incremental", "--primary-key", "id"]
+            done = subprocess.run(command, env=env | {"TARGET": self.urls[0]}, capture_output=True, text=True, check=False)
+            self.assertNotEqual(done.returncode, 0)
+            self.assertIn("WITH cannot have an INSERT, UPDATE", done.stdout + done.stderr)
+            self.assertEqual(db.execute("select * from raw.orders").fetchall(), [(1, "old")])
+
     def test_adbc_ingests_in_each_mode(self) -> None:
         rows = pa.Table.from_pylist([order(n) | {"day": NOON.date(), "bytes": b"\0\xff", "items": [n, None], "waited": dt.timedelta(n)} for n in range(5000)])
         rows = rows.append_column("small", rows["id"].cast(pa.int16())).append_column("local", rows["placed"].cast(pa.timestamp("us")))

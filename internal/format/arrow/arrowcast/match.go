@@ -50,9 +50,14 @@ func (r matcher) matchNames(from, to []arrow.Field, parent string) (rowcodec.Map
 		m.Children[at] = child
 	}
 	for i, f := range to {
-		if m.Children[i].Source < 0 && !f.Nullable {
-			return m, refused(ErrNull, "%s is missing and cannot be null", describe(parent, f.Name))
+		if m.Children[i].Source >= 0 || f.Nullable {
+			continue
 		}
+		advice := ""
+		if hasDefault, _ := HasDefault(f); hasDefault {
+			advice = "; defaults and sequences are not applied, so give its values"
+		}
+		return m, refused(ErrNull, "%s is missing and cannot be null%s", describe(parent, f.Name), advice)
 	}
 	return m, nil
 }

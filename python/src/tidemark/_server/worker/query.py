@@ -35,6 +35,13 @@ _LIKELY_TYPES = ("TIMESTAMP", "DOUBLE", "BIGINT", "VARCHAR", "INTERVAL")
 _MAX_GUESSES = 16
 
 
+def _writes_inside_with(statement: Statement) -> bool:
+    if "with" not in statement.words:
+        return False
+    openings = (at for at, word in enumerate(statement.words) if word == "(" and statement.words[at - 1] in ("as", "materialized"))
+    return any(statement.keyword(at + 1) in ("insert", "update", "delete", "merge") for at in openings)
+
+
 class Query:
     """Statements of which the last gives the result and gets the parameters. Making one runs the others."""
 
@@ -43,6 +50,8 @@ class Query:
         statements = split(text)
         if not statements:
             raise InvalidError(_NO_QUERY)
+        if _writes_inside_with(statements[-1]):
+            raise InvalidError("Not implemented Error: WITH cannot have an INSERT, UPDATE, DELETE or MERGE; send that as a statement of its own")
         for statement in statements[:-1]:
             engine.query(statement.text, None, {})
         self.write = change or PlainViewWrite.of(engine, statements[-1]) or engine.find_write(statements[-1], {})
