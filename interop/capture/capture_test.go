@@ -92,6 +92,11 @@ func TestDeclaredTypesAndRulesHoldAsInARealPostgreSQLOrAreRefused(t *testing.T) 
 	}
 }
 
+func TestViewsLakesAndChangelogsFollowChangesAsInARealPostgreSQL(t *testing.T) {
+	t.Parallel()
+	run(t, python("", "postgres_followers.py"))
+}
+
 func TestSQLOfPostgreSQLsClientsMeansWhatItDoesInARealPostgreSQL(t *testing.T) {
 	t.Parallel()
 	run(t, python("", "postgres_dialect.py"))

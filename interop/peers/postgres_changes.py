@@ -88,7 +88,7 @@ class Generator:
         return self.r.choice(choices)
 
 
-class Changes(Scene):
+class TwoServers(Scene):
     last_error: Exception | None
 
     def setUp(self) -> None:
@@ -121,11 +121,16 @@ class Changes(Scene):
         self.theirs.execute(f"create table t ({ROW}{key and f', primary key ({key})'})".encode())
         self.db.create_table("t", SCHEMA, **({"primary_key": key} if key else {}), **options)
 
+    def create_source(self) -> None:
+        self.both(f"create table s ({ROW})")
+        self.both("insert into s select i, i * 7 % 23, i / 4.0, nullif('s' || i % 5, 's0') from generate_series(0, 20) g(i) union all select 7, 1, 1, 'twice'")
+
+
+class Changes(TwoServers):
     def compare_generated(self, key: str, **options: Any) -> None:
         generator = Generator(random.Random(SEED), bool(key))
         self.create(key, **options)
-        self.both(f"create table s ({ROW})")
-        self.both("insert into s select i, i * 7 % 23, i / 4.0, nullif('s' || i % 5, 's0') from generate_series(0, 20) g(i) union all select 7, 1, 1, 'twice'")
+        self.create_source()
         for _ in range(STATEMENTS):
             statement = generator.statement()
             self.both(statement)
@@ -267,6 +272,15 @@ class Changes(Scene):
         if not duckdb.__version__.startswith("1."):  # in whose queries a division by zero is null
             self.assertEqual(self.both("update t set n = 1 / (id - 5)"), "22012")
         self.both("select * from t")
+
+    def test_a_write_inside_with_is_refused(self) -> None:
+        self.create("id")
+        for statement in [
+            "with gone as (delete from t returning id) select * from gone",
+            "with added as materialized (insert into t (id) values (1)) update t set n = 1",
+            "create temp table x as with s as (select 1), changed as (update t set n = 1 returning id) select * from changed",
+        ]:
+            self.assertRaisesRegex(psycopg.NotSupportedError, "WITH cannot have", self.ours.execute, statement)
 
     def test_a_column_with_a_schema_is_never_taken_for_that_of_a_namesake(self) -> None:
         for statement in "create schema old", "create table old.t as select 1 as id union all select 2", "create table t as select 1 as id":
