@@ -1,4 +1,4 @@
-"""The basic tests of dbt-tests-adapter, without those of snapshots and the catalog of a single relation."""
+"""The basic tests of dbt-tests-adapter, without those of the catalog of a single relation."""
 
 from dbt.tests.adapter.basic.test_adapter_methods import BaseAdapterMethod
 from dbt.tests.adapter.basic.test_base import BaseSimpleMaterializations

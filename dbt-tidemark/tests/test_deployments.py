@@ -200,18 +200,12 @@ class TestRefusals:
             "indexed.sql": "{{ config(materialized='table', indexes=[{'columns': ['id']}]) }} select 7 / 2 as id",
         }
 
-    @pytest.fixture(scope="class")
-    def snapshots(self) -> dict[str, str]:
-        config = "{{ config(unique_key='id', strategy='check', check_cols='all') }}"
-        return {"history.sql": "{% snapshot history %}" + config + " select 1 as id {% endsnapshot %}"}
-
     def test_what_is_not_offered_fails_with_advice(self, project: Any) -> None:
         results, log = run_dbt_and_capture(["build"], expect_pass=False)
         messages = {each.node.name: each.message for each in results}
-        assert "Use 'append', 'delete+insert' or 'merge'" in messages["growing"]
+        assert "Use 'append', 'delete+insert', 'merge' or 'microbatch'" in messages["growing"]
         assert "Remove `incremental_predicates`" in messages["filtered"]
-        assert "no incremental strategy 'microbatch'" in messages["batched"]
+        assert "needs a `unique_key`" in messages["batched"]
         assert "tidemark acl allow" in messages["granted"]
-        assert "capture their tables" in messages["history"]
         assert "`indexes` has no effect" in log
         assert project.run_sql("select id from {schema}.indexed", fetch="one") == (3,)

@@ -1,10 +1,11 @@
-"""The tests of dbt-tests-adapter for incremental models, without those of microbatches and predicates, and what those leave out."""
+"""The tests of dbt-tests-adapter for incremental models, without those of predicates, and what those leave out."""
 
 from typing import Any
 
 import pytest
 from dbt.adapters.tidemark import staging
 from dbt.tests.adapter.incremental.test_incremental_merge_exclude_columns import BaseMergeExcludeColumns
+from dbt.tests.adapter.incremental.test_incremental_microbatch import BaseMicrobatch
 from dbt.tests.adapter.incremental.test_incremental_on_schema_change import BaseIncrementalOnSchemaChange
 from dbt.tests.adapter.incremental.test_incremental_unique_id import BaseIncrementalUniqueKey
 from dbt.tests.util import run_dbt, run_dbt_and_capture, write_file
@@ -21,6 +22,35 @@ class TestOnSchemaChange(BaseIncrementalOnSchemaChange):
 
 class TestMergeExcludeColumns(BaseMergeExcludeColumns):
     pass
+
+
+class TestMicrobatch(BaseMicrobatch):
+    """DuckDB does not read the offset -0, which the suite gives its timestamps."""
+
+    @pytest.fixture(scope="class")
+    def input_model_sql(self) -> str:
+        return "{{ config(materialized='table', event_time='event_time') }} " + self.days(1, 3)
+
+    @pytest.fixture(scope="class")
+    def insert_two_rows_sql(self) -> str:
+        return "insert into {schema}.input_model " + self.days(4, 5)
+
+    def days(self, first: int, last: int) -> str:
+        return f"select id, timestamp '2019-12-31' + id * interval '1 day' as event_time from generate_series({first}, {last}) g(id)"
+
+
+class TestLatestVersion:
+    @pytest.fixture(scope="class")
+    def models(self) -> dict[str, str]:
+        return {
+            "orders_v1.sql": "{{ config(materialized='incremental') }} select 1 as id",
+            "orders.yml": "models: [{name: orders, latest_version: 1, versions: [{v: 1}], config: {latest_version_pointer: {enabled: true}}}]",
+        }
+
+    def test_the_latest_version_of_an_incremental_model_gets_a_view(self, project: Any) -> None:
+        run_dbt(["run"])
+        run_dbt(["run"])
+        assert project.run_sql("select * from {schema}.orders", fetch="all") == [(1,), (1,)]
 
 
 class Model:

@@ -23,7 +23,7 @@ func newDbtReader(t *testing.T) (*reader, string) {
 	listener, postgres, err := server.PostgresListener()
 	require.NoError(t, err)
 	r := newReader(t, "venv", listener...)
-	python := install.Path("venv-dbt", "bin", "python")
+	python := install.Path("venv-dbt-newest", "bin", "python")
 	site := t.TempDir()
 	out, err := exec.Command(python, "-m", "pip", "install", "--disable-pip-version-check", "--no-index", "--no-deps", "--no-build-isolation",
 		"--target", site, filepath.Join(r.root, "dbt-tidemark")).CombinedOutput()
@@ -31,7 +31,7 @@ func newDbtReader(t *testing.T) (*reader, string) {
 	// Only `dbt --version` asks for the latest version, and no test runs that.
 	r.env = slices.Concat(r.env, postgres, []string{"PYTHONPATH=" + site, "DO_NOT_TRACK=1", "DBT_SEND_ANONYMOUS_USAGE_STATS=false", "DBT_VERSION_CHECK=false"})
 	r.toServer = append(r.toServer, "9432", strings.TrimPrefix(postgres[1], "PGPORT="))
-	r.functions += fmt.Sprintf(`dbt() { '%s' "$@"; }; `, install.Path("venv-dbt", "bin", "dbt"))
+	r.functions += fmt.Sprintf(`dbt() { '%s' "$@"; }; `, install.Path("venv-dbt-newest", "bin", "dbt"))
 	return r, python
 }
 
@@ -47,15 +47,16 @@ func TestTheDbtTutorialBuildsLiveModelsThatEqualPostgreSQLs(t *testing.T) {
 }
 
 func TestTheDbtAdapterPassesTheBasicTestsOfDbtAndItsOwn(t *testing.T) {
-	runAdapterTests(t, "--ignore=test_incremental.py")
+	runAdapterTests(t, "--ignore=test_incremental.py", "--ignore=test_snapshots.py")
 }
 
-// runAdapterTests runs the tests in dbt-tidemark that an argument of pytest selects.
-func runAdapterTests(t *testing.T, selection string) {
+// runAdapterTests runs the tests in dbt-tidemark that arguments of pytest select.
+func runAdapterTests(t *testing.T, selection ...string) {
 	r, python := newDbtReader(t)
 	require.NoError(t, os.CopyFS(r.dir, os.DirFS(filepath.Join(r.root, "dbt-tidemark", "tests"))))
 	pytest := exec.CommandContext(t.Context(), python, "-m", "pytest", "--quiet", "--disable-warnings", "--show-capture=stdout",
-		"--ignore=tidemark-data", "--basetemp", t.TempDir(), selection)
+		"--ignore=tidemark-data", "--basetemp", t.TempDir())
+	pytest.Args = append(pytest.Args, selection...)
 	pytest.Dir = r.dir
 	pytest.Env = r.env
 	out, err := pytest.CombinedOutput()

@@ -13,6 +13,7 @@ import sys
 import time
 from collections.abc import Callable
 from contextlib import closing, suppress
+from datetime import datetime, timedelta
 from multiprocessing import Pipe
 
 import psycopg2
@@ -23,13 +24,15 @@ ADDRESSES = {
     "tidemark": {"dbname": "tidemark"},
     "postgres": {"host": os.environ["REFERENCE_HOST"], "port": os.environ["REFERENCE_PORT"], "user": "postgres", "dbname": "postgres"},
 }
+SNAPSHOT = "history"
 SUMMARIES = {
     "appended": "select seen, count(*), count(distinct id), sum(id)::bigint, sum(length(note))::bigint from marts.appended group by seen",
     "keyed": "select * from marts.keyed",
     "repeated": "select * from marts.repeated",
+    SNAPSHOT: "select * from marts.history",
     "live": "select * from marts.live",
 }
-WRITE = "^(create|alter|insert|drop) "
+WRITE = "^(create|alter|insert|merge|drop) "
 chance = random.Random(int(os.environ["TEST_SEED"]))
 hours = itertools.count(step=5)
 manifests: dict[str, object] = {}
@@ -53,6 +56,7 @@ def query(target, sql):
 
 def add_events(rows=6, note_length=1):
     hour = next(hours)
+    os.environ["NOW"] = str(datetime(2026, 1, 1) + timedelta(hours=hour))
     for target in ADDRESSES:
         query(
             target,
@@ -65,15 +69,24 @@ def dbt(target, *args):
     return dbtRunner(manifests.get(target)).invoke([*args, "--target", target, "--log-level", "none", "--log-level-file", "none", "--no-write-json"])
 
 
+def command(args):
+    return "snapshot" if SNAPSHOT in args else "run"
+
+
 def run(target, *args):
-    result = dbt(target, "run", *args)
+    result = dbt(target, command(args), *args)
     assert result.success, result.exception or [each.message for each in result.result]
 
 
 def compare(model):
     run("postgres", "--select", model)
-    got, wanted = (query(target, SUMMARIES[model]) for target in ADDRESSES)
-    assert got == wanted, f"only in Tidemark: {set(got) - set(wanted)}, only in PostgreSQL: {set(wanted) - set(got)}, {len(got)} and {len(wanted)} rows"
+    assert_same(SUMMARIES[model])
+
+
+def assert_same(sql):
+    got, wanted = (query(target, sql) for target in ADDRESSES)
+    assert wanted, sql
+    assert got == wanted, f"{sql}: only in Tidemark: {set(got) - set(wanted)}, only in PostgreSQL: {set(wanted) - set(got)}, {len(got)} and {len(wanted)} rows"
 
 
 def leftovers():
@@ -102,7 +115,7 @@ class HeldRun:
 
             try:
                 observers.append(wait)
-                dbt("tidemark", "run", *args)
+                dbt("tidemark", command(args), *args)
                 other.send(None)
             finally:
                 os._exit(0)
@@ -160,10 +173,12 @@ def at_each_statement(interrupt, pattern, model, *args):
         held = HeldRun(["--select", model, *args], pattern, position)
         if held.sql is None:
             held.wait()
-            assert position >= 5, "the run has failed early"
+            assert position >= (4 if model == SNAPSHOT else 5), "the run has failed early"
+            compare(model)
             return
         print(interrupt.__name__, *args, position, re.sub(r"\s+", " ", held.sql)[:160], flush=True)
-        add_events()
+        if model != SNAPSHOT:  # a snapshot would have one version more if the interrupted run has stored its own
+            add_events()
         interrupt(held, model)
         compare(model)
         if leftovers():  # whose drop would shift the positions of the next run's statements
@@ -204,7 +219,7 @@ def main(model, *ways):
         manifests[target] = dbt(target, "parse", "--no-partial-parse").result
     add_events(rows=9)
     for target in ADDRESSES:
-        run(target, "--select", model, "live")
+        assert dbt(target, "build", "--select", model, "live").success
     tests = {
         "killed": lambda: at_each_statement(killed, "", model),
         "refresh": lambda: at_each_statement(killed, WRITE, model, "--full-refresh"),

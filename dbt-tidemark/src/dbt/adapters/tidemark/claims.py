@@ -28,7 +28,7 @@ class Claim:
         self.target = target
         self._adapter = adapter
         self._staged: list[BaseRelation] = []
-        self._marker = self.new_table()
+        self._marker = staging.new_staged(target)
         self._unfinished: dict[BaseRelation, str] = {}  # committed tables that could not be appended, and why
 
     def new_table(self) -> BaseRelation:
@@ -37,6 +37,7 @@ class Claim:
         return self._staged[-1]
 
     def take_over(self) -> None:
+        self._staged.append(self._marker)
         self._adapter.execute(f"create table {self._marker} (claimed boolean)")
         failures: dict[BaseRelation, str] = {}
         while True:
@@ -79,6 +80,8 @@ class Claim:
         finish(self._adapter, self.target, committed)
 
     def release(self) -> None:
+        if not self._staged:
+            return
         with suppress(DbtRuntimeError):  # the next run drops them
             self._adapter.execute(f"drop table if exists {', '.join(map(str, self._staged))}")
 

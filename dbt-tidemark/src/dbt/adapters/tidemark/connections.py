@@ -52,6 +52,7 @@ class TidemarkConnectionManager(PostgresConnectionManager):
         connection.handle.notices = _NoticeLog()
         with connection.handle.cursor() as cursor:
             cursor.execute("SET postgres_semantics = on")
+            cursor.execute("SET autocommit_writes = on")  # for hooks with several statements
         return connection
 
     def add_begin_query(self) -> None:

@@ -31,7 +31,7 @@ class TidemarkAdapter(PostgresAdapter):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self._incremental_runs: dict[str, IncrementalRun] = {}  # by the model's unique_id
+        self._claims: dict[str, claims.Claim] = {}  # by the node's unique_id
 
     def _link_cached_relations(self, manifest: Any) -> None:
         """The catalog has no dependencies, and no materialization drops the readers of its model."""
@@ -51,30 +51,38 @@ class TidemarkAdapter(PostgresAdapter):
 
     @contextmanager
     def connection_named(self, name: str, query_header_context: Any = None, should_release_connection: bool = True) -> Iterator[None]:
-        """dbt compiles and runs a model in this context. A macro may query the model while it is compiled, so the claim must come first."""
+        """dbt compiles and runs a node in this context. A macro may query the node while it is compiled, so the claim must come first.
+
+        The context of a microbatch model has another one within it for each batch, so there only a batch takes over.
+        """
         node = query_header_context
         with super().connection_named(name, node, should_release_connection):
-            if getattr(node, "resource_type", None) != "model" or node.config.materialized != "incremental" or not _builds_models():
+            if not _keeps_rows(node) or not _builds_models():
                 yield
                 return
-            settings = Settings(node.config)
+            settings = Settings(node.config)  # which refuses a config before any hook has run
             claim = claims.Claim(self, self.Relation.create_from(self.config, node).incorporate(type="table"))
             try:
-                claim.take_over()
-                self._incremental_runs[node.unique_id] = IncrementalRun(self, settings, claim)
+                if settings.strategy != "microbatch":
+                    claim.take_over()
+                self._claims[node.unique_id] = claim
                 yield
             finally:
-                self._incremental_runs.pop(node.unique_id, None)
+                self._claims.pop(node.unique_id, None)
                 claim.release()
 
     @available
-    def build_incremental(self, unique_id: str, sql: str, is_incremental: bool) -> AdapterResponse:
-        return self._incremental_runs[unique_id].build(sql, is_incremental)
+    def build_incremental(self, unique_id: str, config: Any, sql: str, is_incremental: bool) -> AdapterResponse:
+        settings = Settings(config)
+        claim = self._claims[unique_id]
+        if settings.strategy == "microbatch":
+            claim.take_over()
+        return IncrementalRun(self, settings, claim).build(sql, is_incremental)
 
     @available
     def build_model(self, target: BaseRelation, sql: str, full_refresh: bool, keeps_equal: bool, options: str = "") -> AdapterResponse:
         """With keeps_equal, a table stays if the new one has the same rows. options is the WITH of a materialized view."""
-        self.staged_relation(target)  # refuses a name that is too long for the next run
+        staging.new_staged(target)  # refuses a name that is too long for the next run
         existing = self._existing(target)
         if existing is None:
             return self._create(target, sql, options)
@@ -107,9 +115,10 @@ class TidemarkAdapter(PostgresAdapter):
         return unique_id in read
 
     @available
-    def staged_relation(self, target: BaseRelation) -> BaseRelation:
-        """Returns a new name for a copy. Two runs at once get different ones, and so cannot publish each other's unfinished work."""
-        return staging.new_staged(target)
+    def temporary_relation(self, unique_id: str, base: BaseRelation) -> BaseRelation:
+        """A table of a snapshot is dropped with its claim. Others must be dropped by their macros."""
+        claim = self._claims.get(unique_id)
+        return claim.new_table() if claim else staging.new_staged(base)
 
     def _existing(self, target: BaseRelation) -> BaseRelation | None:
         return self.get_relation(target.database, target.schema, target.identifier)
@@ -133,7 +142,7 @@ class TidemarkAdapter(PostgresAdapter):
         for relation in self.list_relations(target.database, target.schema):
             if staging.is_staged(relation, target):  # an interrupted run has left it
                 self._drop(relation)
-        staged = self.staged_relation(target)
+        staged = staging.new_staged(target)
         existing = self._existing(target)
         try:
             yield staged
@@ -157,7 +166,12 @@ class TidemarkAdapter(PostgresAdapter):
 
 def _builds_models() -> bool:
     """`dbt retry` has the name of the command that it repeats."""
-    return getattr(get_flags(), "WHICH", None) in ("run", "build")
+    return getattr(get_flags(), "WHICH", None) in ("run", "build", "snapshot")
+
+
+def _keeps_rows(node: Any) -> bool:
+    """Reports whether a node adds to the rows of its earlier runs."""
+    return getattr(node, "resource_type", None) in ("model", "snapshot") and node.config.materialized in ("incremental", "snapshot")
 
 
 def _batches(rows: Sequence[Sequence[Any]]) -> Iterator[list[Sequence[Any]]]:

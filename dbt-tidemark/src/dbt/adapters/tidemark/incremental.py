@@ -30,11 +30,13 @@ class Settings:
         self.unique_key = [] if self.strategy == "append" else _as_list(config.get("unique_key"))
         self._updated = [_unquoted(name).lower() for name in _as_list(config.get("merge_update_columns"))]
         self._excluded = [_unquoted(name).lower() for name in _as_list(config.get("merge_exclude_columns"))]
-        if self.strategy not in ("default", "append", "delete+insert", "merge"):
+        if self.strategy not in ("default", "append", "delete+insert", "merge", "microbatch"):
             raise CompilationError(
-                f"Tidemark has no incremental strategy '{self.strategy}'. Use 'append', 'delete+insert' or 'merge', and select the new rows"
-                " in an is_incremental() block. Or use materialized='materialized_view', which the server keeps current."
+                f"Tidemark has no incremental strategy '{self.strategy}'. Use 'append', 'delete+insert', 'merge' or 'microbatch'."
+                " Or use materialized='materialized_view', which the server keeps current."
             )
+        if self.strategy == "microbatch" and not self.unique_key:
+            raise CompilationError("The strategy 'microbatch' needs a `unique_key`, as it does in PostgreSQL.")
         if self.unique_key and (config.get("incremental_predicates") or config.get("predicates")):
             raise CompilationError("Tidemark finds a model's old rows by `unique_key` alone, and needs no scan. Remove `incremental_predicates`.")
         if self.on_schema_change not in _SCHEMA_CHANGES:
@@ -44,7 +46,7 @@ class Settings:
 
     @property
     def merges(self) -> bool:
-        return self.strategy == "merge" and bool(self.unique_key)
+        return self.strategy in ("merge", "microbatch") and bool(self.unique_key)
 
     def updates(self, column: str) -> bool:
         """Reports whether a merge gives the column of an existing row its new value."""
@@ -182,10 +184,10 @@ class IncrementalRun:
             fault = f"the key ({found[0][0]}) {'repeats' if found[0][1] > 1 else 'has a null'}"
         problem = f"The `unique_key` of {self._target.identifier} cannot be its primary key: {fault}."
         if is_needed:
-            raise DbtRuntimeError(
-                f"{problem} The model is unchanged.\n"
-                "Correct the rows or the key. To keep them without a primary key, set incremental_strategy='delete+insert'."
-            )
+            alternative = " To keep them without a primary key, set incremental_strategy='delete+insert'."
+            if self._settings.strategy == "microbatch":
+                alternative = ""
+            raise DbtRuntimeError(f"{problem} The model is unchanged.\nCorrect the rows or the key.{alternative}")
         logger.warning(f"{problem} As long as that is so, each run with new rows copies the whole table.")
         return False
 

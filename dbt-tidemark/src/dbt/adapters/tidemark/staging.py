@@ -15,7 +15,7 @@ _DIGITS = 8
 
 
 def new_staged(target: BaseRelation) -> BaseRelation:
-    """Returns a name for unfinished work, which any later run of the model may drop."""
+    """Returns a name for unfinished work, which any later run of the model may drop. Two runs cannot publish each other's."""
     return _new(target, _staged_mark(target.identifier))
 
 

@@ -1,2 +1,3 @@
 {{ config(materialized='materialized_view') }}
-select seen, count(*) as n from {{ ref(env_var('MODEL')) }} group by seen
+{% set name = env_var('MODEL', 'history') %}
+select {{ 'dbt_valid_to' if name == 'history' else 'seen' }}, count(*) as n from {{ ref(name) }} group by 1

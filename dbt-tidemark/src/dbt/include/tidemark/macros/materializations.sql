@@ -18,12 +18,6 @@
   {{ return(tidemark_build('table')) }}
 {% endmaterialization %}
 
-{% materialization snapshot, adapter='tidemark' %}
-  {% do exceptions.raise_compiler_error(
-    "Tidemark has no dbt snapshots, because they need UPDATE. Run them in the source database and capture their tables,"
-    ~ " or read the changes of a primary-key table with `tidemark read TABLE --changes`.") %}
-{% endmaterialization %}
-
 {% macro tidemark_build(type) %}
   {% set relation = this.incorporate(type=type) %}
   {% do tidemark_check_config() %}
@@ -37,21 +31,26 @@
 {% endmacro %}
 
 {% macro tidemark_build_model(relation) %}
-  {# Packages set headers that have only spaces or comments, and the driver refuses an empty query. #}
-  {% if modules.re.sub('(?s)--[^\\n]*|/[*].*?[*]/|[\\s;]', '', config.get('sql_header') or '') %}
-    {% do run_query(config.get('sql_header')) %}
-  {% endif %}
+  {% do tidemark_run_header() %}
   {% if config.get('contract').enforced %}
     {% do get_assert_columns_equivalent(sql) %}
   {% endif %}
   {% do write(sql) %}
-  {% if config.get('materialized') == 'incremental' %}
-    {{ return(adapter.build_incremental(model.unique_id, sql, is_incremental())) }}
+  {# The view on a model's latest version has the config of that model. #}
+  {% if relation.is_table and config.get('materialized') == 'incremental' %}
+    {{ return(adapter.build_incremental(model.unique_id, config, sql, is_incremental())) }}
   {% endif %}
   {% set keeps_equal = relation.is_table and adapter.feeds_materialized_view(model.unique_id, graph.nodes) %}
   {% set keep_expired = config.get('keep_expired') if relation.is_materialized_view else none %}
   {% set options = '' if keep_expired is none else ' with (keep_expired = ' ~ keep_expired ~ ')' %}
   {{ return(adapter.build_model(relation, sql, should_full_refresh(), keeps_equal, options)) }}
+{% endmacro %}
+
+{% macro tidemark_run_header() %}
+  {# Packages set headers that have only spaces or comments, and the driver refuses an empty query. #}
+  {% if modules.re.sub('(?s)--[^\\n]*|/[*].*?[*]/|[\\s;]', '', config.get('sql_header') or '') %}
+    {% do run_query(config.get('sql_header')) %}
+  {% endif %}
 {% endmacro %}
 
 {% macro tidemark_build_seed(relation) %}

@@ -1,7 +1,7 @@
-{# A session has no temporary tables. Unit tests need one, and drop it themselves, so they get an ordinary table. #}
+{# Unit tests and snapshots get an ordinary table, which has the rights of their model. A temporary one would need a right of its own. #}
 
 {% macro tidemark__make_temp_relation(base_relation, suffix) %}
-  {{ return(adapter.staged_relation(base_relation)) }}
+  {{ return(adapter.temporary_relation(model.unique_id, base_relation)) }}
 {% endmacro %}
 
 {% macro tidemark__create_table_as(temporary, relation, sql) %}

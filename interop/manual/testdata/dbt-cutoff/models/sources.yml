@@ -1,0 +1,3 @@
+sources:
+  - name: raw
+    tables: [{name: items, config: {event_time: changed}}]
