@@ -550,6 +550,21 @@ shards:
     peers: [loaders]
     steps:
       - tests: [interop/heavy/loaders_test.go]
+        except: ["interop/heavy:SQLMesh"]
+
+  - name: sql-frameworks
+    about: SQLMesh, Meltano, SQLAlchemy and Django change the same rows as in a real PostgreSQL
+    peers: [frameworks]
+    steps:
+      - tests: ["interop/heavy:SQLMesh"]
+
+  - name: sql-counters
+    about: counters and unique keys on three nodes through kills, beside Flight writers and rebuilds
+    steps:
+      - tests: [interop/cluster/counters_test.go]
+        flags: -count $RUNS
+        env: RUNS=1
+        nightly: RUNS=4
 
   - name: sql-dbt
     about: plain views, the adapter for dbt, and its tutorial
@@ -562,6 +577,12 @@ shards:
     peers: [dbt]
     steps:
       - tests: [interop/manual/dbt_incremental_test.go]
+
+  - name: sql-dbt-snapshots
+    about: dbt's snapshots and microbatches beside PostgreSQL, and snapshots that are cut off at each statement
+    peers: [dbt]
+    steps:
+      - tests: [interop/manual/dbt_snapshots_test.go]
 
   - name: views-plans
     about: every plan of a view beside DuckDB, changes of its sources, and rights
@@ -596,7 +617,7 @@ shards:
     about: the README and the manual's examples
     steps:
       - tests: [interop/manual, interop/docsteps]
-        except: [interop/manual/dbt_test.go, interop/manual/dbt_incremental_test.go]
+        except: [interop/manual/dbt_test.go, interop/manual/dbt_incremental_test.go, interop/manual/dbt_snapshots_test.go]
 
   - name: soak
     about: memory, metadata and the store level off under constant writes

@@ -28,6 +28,12 @@ func TestLoadersThatAreCutOffEndWithTheRowsOfPostgreSQL(t *testing.T) {
 	runLoads(t, exec.Command(install.Path("venv-loaders", "bin", "python"), install.Peer("postgres_cutoffs.py")))
 }
 
+func TestSQLMeshMeltanoSQLAlchemyAndDjangoChangeWhatTheyChangeInPostgreSQL(t *testing.T) {
+	t.Setenv("SQLMESH", install.Path("venv-sqlmesh", "bin", "sqlmesh"))
+	t.Setenv("MELTANO", install.Path("venv-meltano", "bin", "meltano"))
+	runLoads(t, exec.Command(install.Path("venv-loaders", "bin", "python"), install.Peer("postgres_frameworks.py")))
+}
+
 func TestLoadersStoreWhatTheyStoreInPostgreSQL(t *testing.T) {
 	runLoads(t, exec.Command(install.Path("venv-loaders", "bin", "python"), install.Peer("postgres_loaders.py")))
 }
