@@ -9,7 +9,11 @@ from dbt.tests.adapter.simple_snapshot.new_record_check_mode import BaseSnapshot
 from dbt.tests.adapter.simple_snapshot.new_record_dbt_valid_to_current import BaseSnapshotNewRecordDbtValidToCurrent
 from dbt.tests.adapter.simple_snapshot.new_record_timestamp_mode import BaseSnapshotNewRecordTimestampMode
 from dbt.tests.adapter.simple_snapshot.test_snapshot import BaseSimpleSnapshot, BaseSnapshotCheck
-from dbt.tests.adapter.simple_snapshot.test_various_configs import BaseSnapshotColumnNames, BaseSnapshotDbtValidToCurrent, BaseSnapshotMultiUniqueKey
+from dbt.tests.adapter.simple_snapshot.test_various_configs import (
+    BaseSnapshotColumnNames,
+    BaseSnapshotDbtValidToCurrent,
+    BaseSnapshotMultiUniqueKey,
+)
 from dbt.tests.util import run_dbt
 
 

@@ -18,7 +18,13 @@ import psycopg
 import sqlalchemy as sa
 import yaml
 from capture_rig import TIMEOUT, Scene, hold_port, scratch
-from django.db import DatabaseError, IntegrityError, NotSupportedError, connections, models
+from django.db import (
+    DatabaseError,
+    IntegrityError,
+    NotSupportedError,
+    connections,
+    models,
+)
 from django.db.migrations.recorder import MigrationRecorder
 from sqlalchemy import orm
 from sqlalchemy.dialects.postgresql import insert
