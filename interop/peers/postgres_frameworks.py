@@ -26,6 +26,7 @@ from django.db import (
     models,
 )
 from django.db.migrations.recorder import MigrationRecorder
+from psycopg.types.json import JsonLoader
 from sqlalchemy import orm
 from sqlalchemy.dialects.postgresql import insert
 
@@ -66,6 +67,7 @@ class Server:
 
     def query(self, text: str) -> list[tuple[Any, ...]]:
         with psycopg.connect(host="127.0.0.1", port=self.port, user="ana", dbname="tidemark", autocommit=True) as db:
+            db.adapters.register_loader("json", JsonLoader)  # Django's recipe changes the default
             cursor = db.execute(text.encode())
             return cursor.fetchall() if cursor.description else []
 
