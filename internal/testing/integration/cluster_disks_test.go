@@ -107,8 +107,11 @@ func TestCluster_DisksThatAllHangAreReportedAndNothingMoves(t *testing.T) {
 	stallFirst()
 	stallSecond()
 	c.await(func(b *kgo.Broker) (any, bool) {
-		s, _ := clusterstatus.Check(c.ctx, b)
-		return s, s != nil && s.StalledDisks() == 2 && !s.Healthy()
+		s, err := clusterstatus.Check(c.ctx, b)
+		if err != nil {
+			return err, false
+		}
+		return s, s.StalledDisks() == 2 && !s.Healthy()
 	})
 	releaseFirst()
 	releaseSecond()

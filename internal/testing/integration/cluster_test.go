@@ -52,9 +52,12 @@ func newCluster(t *testing.T, size int) *testCluster {
 
 func (c *testCluster) node(id int32) *nodetest.Machine { return c.machines[id-1] }
 
+// start lets each node finish what its start has left to the background, such as becoming the controller and checking the others for
+// the first time. On virtual time, that would otherwise race with all steps of the test that take no time.
 func (c *testCluster) start(ids ...int32) *testCluster {
 	for _, id := range ids {
 		c.node(id).Start()
+		tick()
 	}
 	return c
 }
@@ -137,11 +140,11 @@ func (c *testCluster) await(f func(*kgo.Broker) (seen any, ok bool)) {
 	c.Helper()
 	client := c.client()
 	defer client.Close()
+	deadline, _ := c.ctx.Deadline()
 	for _, b := range client.SeedBrokers() {
 		for seen, ok := f(b); !ok; seen, ok = f(b) {
-			select {
-			case <-time.After(20 * time.Millisecond):
-			case <-c.ctx.Done():
+			<-time.After(20 * time.Millisecond)
+			if time.Until(deadline) <= 0 { // a further call would show only that its context has ended
 				c.Fatalf("timed out at %+v", seen)
 			}
 		}
@@ -151,7 +154,11 @@ func (c *testCluster) await(f func(*kgo.Broker) (seen any, ok bool)) {
 func (c *testCluster) awaitStatus(f func(*clusterstatus.Status) bool) (s *clusterstatus.Status) {
 	c.Helper()
 	c.await(func(b *kgo.Broker) (any, bool) {
-		s, _ = clusterstatus.Fetch(c.ctx, b)
+		var err error
+		s, err = clusterstatus.Fetch(c.ctx, b)
+		if err != nil {
+			return err, false
+		}
 		return s, s != nil && f(s)
 	})
 	return s

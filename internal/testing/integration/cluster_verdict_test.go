@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/clusterstatus"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
@@ -15,16 +14,16 @@ func TestCluster_ADeadNodeIsReportedBeforeTheMetadataShowsIt(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		c := newCluster(t, 2)
 		c.start(1, 2)
-		check := func(wanted func(*clusterstatus.Status) bool) (s *clusterstatus.Status) {
-			c.await(func(b *kgo.Broker) (any, bool) {
-				s, _ = clusterstatus.Check(c.ctx, b)
-				return s, s != nil && len(s.Nodes) == 2 && wanted(s)
-			})
-			return s
-		}
-		check((*clusterstatus.Status).Healthy)
+		c.awaitHealthy()
+		first := c.client().SeedBrokers()[0]
+		s, err := clusterstatus.Check(c.ctx, first)
+		require.NoError(t, err)
+		require.True(t, s.Healthy(), "%+v", s)
+
 		c.kill(2)
-		s := check(func(s *clusterstatus.Status) bool { return !s.Healthy() })
+		s, err = clusterstatus.Check(c.ctx, first)
+		require.NoError(t, err)
+		require.False(t, s.Healthy(), "%+v", s)
 		require.True(t, s.Nodes[1].Active())
 		require.True(t, s.Nodes[1].Silent)
 		require.False(t, s.Nodes[0].Silent)
