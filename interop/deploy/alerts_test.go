@@ -3,12 +3,17 @@
 package deploy
 
 import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -112,6 +117,76 @@ func TestAStalledIngestionFailingBackgroundWorkAndASilentStoreRaiseTheirAlerts(t
 	k.store.silent.Store(false)
 	p.awaitResult(`vector(1) unless on () ALERTS{alertname="TidemarkObjectStoreUnreachable"}`)
 	l.finish()
+}
+
+// randomLines returns JSON that does not compress to less than three quarters.
+func randomLines(mebibytes int) string {
+	var text strings.Builder
+	for text.Len() < mebibytes<<20 {
+		value := make([]byte, 48<<10)
+		_, _ = rand.Read(value) // it never fails
+		fmt.Fprintf(&text, `{"v": "%s"}`+"\n", base64.StdEncoding.EncodeToString(value))
+	}
+	return text.String()
+}
+
+// requireSummary compares the text of an alert that is pending or fires.
+func requireSummary(t *testing.T, alert, pattern string) {
+	answer, err := unverified.Get("http://" + prometheusAddress + "/api/v1/alerts")
+	require.NoError(t, err)
+	defer func() { _ = answer.Body.Close() }()
+	var body struct {
+		Data struct {
+			Alerts []struct{ Labels, Annotations map[string]string }
+		}
+	}
+	require.NoError(t, json.NewDecoder(answer.Body).Decode(&body))
+	summaries := map[string]string{}
+	for _, a := range body.Data.Alerts {
+		summaries[a.Labels["alertname"]] = a.Annotations["summary"]
+	}
+	require.Regexp(t, pattern, summaries[alert])
+}
+
+// It accepts that TidemarkJobHoldsRecords is pending, because that rule waits for half an hour.
+func TestAStalledIngestionThatFillsTheDisksIsNamedBeforeAndWhileItStopsWrites(t *testing.T) {
+	k := startKubernetes(t)
+	for _, disk := range k.disks {
+		require.NoError(t, syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=512m"))
+		t.Cleanup(func() { require.NoError(t, syscall.Unmount(disk, syscall.MNT_DETACH)) })
+	}
+	installCRDs(t)
+	k.install("monitoring.podMonitor=true", "monitoring.rules=true")
+	k.follow(blocks(t, kubernetesPage, "## Monitoring")[0])
+	p := startPrometheus(t)
+	k.tidemark("", "topic", "create", "visits", "--partitions=1")
+	k.tidemark("", "topic", "create", "other", "--partitions=1")
+	k.tidemark(randomLines(1), "produce", "visits")
+	k.tidemark("", "ingest", "create", "visits", "--format=json", "--wait")
+	k.tidemark("", "ingest", "pause", "visits")
+
+	k.tidemark(randomLines(64), "produce", "visits")
+	p.awaitResult(`count(ALERTS{alertname="TidemarkJobHoldsRecords", kind="ingestion", name="visits"}) == 3`)
+	requireSummary(t, "TidemarkJobHoldsRecords", `^ingestion visits is far behind, and tidemark-\d keeps [\d.]+MiB for it`)
+	require.NotContains(t, p.fired(p.started), "TidemarkJobStopsWrites")
+
+	var writing sync.WaitGroup
+	refused, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
+	writing.Go(func() {
+		for lines := randomLines(32); refused.Err() == nil; {
+			_, _ = try(refused, lines, filepath.Join(k.kubelet.scripts, "tidemark-0"), "/tidemark", "produce", "visits")
+		}
+	})
+	p.awaitAlert("TidemarkJobStopsWrites", `kind="ingestion"`, `name="visits"`)
+	requireSummary(t, "TidemarkJobStopsWrites", `^tidemark-\d refuses writes to the source of ingestion visits,`)
+	giveUp()
+	writing.Wait()
+	k.tidemark("accepted\n", "produce", "other")
+
+	k.tidemark("", "ingest", "resume", "visits")
+	p.awaitResult(`sum(up) == 3 unless on () ALERTS{alertname=~"TidemarkJob(HoldsRecords|StopsWrites)"}`)
+	k.tidemark(`{"v": "accepted"}`+"\n", "produce", "visits")
 }
 
 func TestADeadNodeADeletedPodAndALostQuorumRaiseTheirAlerts(t *testing.T) {

@@ -107,6 +107,8 @@ type kubernetes struct {
 	store   *store
 	// work is the directory in which the manual's commands run.
 	work string
+	// disks are the directories of the persistent volumes.
+	disks []string
 }
 
 func startKubernetes(t *testing.T) *kubernetes {
@@ -124,9 +126,10 @@ func startKubernetes(t *testing.T) *kubernetes {
 		}, nil))
 	}
 	for i := range 16 {
+		k.disks = append(k.disks, t.TempDir())
 		require.NoError(t, callAPI(http.MethodPost, "/api/v1/persistentvolumes", object{
 			"metadata": object{"name": fmt.Sprint("disk-", i)},
-			"spec":     object{"capacity": object{"storage": "100Gi"}, "accessModes": []string{"ReadWriteOnce"}, "hostPath": object{"path": t.TempDir()}},
+			"spec":     object{"capacity": object{"storage": "100Gi"}, "accessModes": []string{"ReadWriteOnce"}, "hostPath": object{"path": k.disks[i]}},
 		}, nil))
 	}
 	k.kubelet = startKubelet(t)
