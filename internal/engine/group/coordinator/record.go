@@ -1,6 +1,6 @@
 package coordinator
 
-// Record is a record that a shard appends to its partition: an [OffsetRecord], [GroupRecord] or [ConsumerRecord]. Package
+// Record is a record that a shard appends to its partition: an [OffsetRecord], a [GroupRecord] or the like. Package
 // internal/engine/group/records encodes them. A later record of the same key replaces an earlier one.
 type Record interface{ isRecord() }
 

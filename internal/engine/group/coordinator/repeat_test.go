@@ -22,7 +22,13 @@ func TestUnchangedCommitsAreWrittenOnceAnHourAndKeepOffsetsFromExpiring(t *testi
 			r.pass(minuteMs)
 			require.NoError(t, r.commit(committing("g", "", -1, "t", 0, 7)))
 		}
-		require.Len(t, r.log, 1+minutes/60)
+		commits := 0
+		for _, e := range r.log {
+			if _, isOffset := e.Record.(coordinator.OffsetRecord); isOffset {
+				commits++
+			}
+		}
+		require.Equal(t, 1+minutes/60, commits)
 		if restart {
 			r.restart()
 		}

@@ -49,6 +49,8 @@ func (s *Shard) Replay(e Entry) {
 		s.replayConsumer(r)
 	case ShareRecord:
 		s.replayShare(r)
+	case UptimeRecord:
+		s.savedUptime = r.Periods
 	}
 }
 
@@ -124,7 +126,8 @@ func (g *group) clearMembers() {
 // heard while there was no coordinator.
 func (s *Shard) Loaded(now int64) {
 	s.begin(now)
-	s.loadedAt = s.now
+	s.loadedAt, s.uptimeSavedAt = s.now, s.now
+	s.earlierUptime = s.savedUptime
 	for _, g := range s.sortedGroups() {
 		g.assumeRepeats()
 		for _, m := range g.ordered() {
@@ -182,6 +185,9 @@ func (s *Shard) Records() [][]Record {
 		if len(records) > 0 {
 			all = append(all, records)
 		}
+	}
+	if len(s.savedUptime) > 0 {
+		all = append(all, []Record{UptimeRecord{Periods: s.savedUptime}})
 	}
 	return all
 }

@@ -32,7 +32,10 @@ type Shard struct {
 
 	position int64 // orders offset records: the log offset while replaying, counted on from there
 
-	loadedAt int64 // when the replay ended
+	loadedAt      int64    // when the replay ended
+	earlierUptime []Period // what savedUptime was then
+	savedUptime   []Period // of the partition's last record
+	uptimeSavedAt int64    // when that was last tried, or loadedAt
 
 	now     int64
 	skew    int64  // of the wall clock against now

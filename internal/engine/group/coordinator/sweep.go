@@ -24,6 +24,10 @@ func (s *Shard) sweepSoon() {
 
 // sweepNext sweeps one group.
 func (s *Shard) sweepNext() {
+	if len(s.groups) > 0 && s.saveUptime() {
+		s.timers.Set(&s.sweep, s.now)
+		return
+	}
 	if len(s.toSweep) == 0 {
 		for _, g := range s.sortedGroups() {
 			s.toSweep = append(s.toSweep, g.id)
@@ -99,15 +103,14 @@ func (s *Shard) sweepGroup(g *group) (more bool) {
 // expired returns the rule by which offsets of a group expire now (KIP-211). In a group without members they expire from
 // the time that it lost the last one or the offset was committed; in a group of consumers, if nobody reads the topic; in
 // other groups with members, never. An offset with an expiry time set by its client expires then, where it could expire
-// at all. Nobody could commit while there was no coordinator, and nothing says for how long, so no time counts from before the load.
+// at all. Only the time with a coordinator counts.
 func (g *group) expired() func(topic string, o *stored) bool {
-	now, retention := g.shard.wall(), g.shard.config.RetentionMs
-	loadedFor := g.shard.now - g.shard.loadedAt
+	uptime := g.shard.uptime()
 	over := func(o *stored, since int64) bool {
 		if o.ExpireMs >= 0 {
-			return now >= o.ExpireMs && loadedFor >= o.ExpireMs-o.CommitMs
+			return g.shard.wall() >= o.ExpireMs && uptimeSince(uptime, o.CommitMs) >= o.ExpireMs-o.CommitMs
 		}
-		return min(now-since, loadedFor) >= retention
+		return uptimeSince(uptime, since) >= g.shard.config.RetentionMs
 	}
 	switch {
 	case g.shard.config.MayExpire != nil && !g.shard.config.MayExpire():

@@ -75,6 +75,8 @@ func Encode(r coordinator.Record) (key, value []byte, err error) {
 		key, value = encodeConsumer(r)
 	case coordinator.ShareRecord:
 		key, value = encodeShare(r)
+	case coordinator.UptimeRecord:
+		key, value = encodeUptime(r)
 	}
 	return key, value, nil
 }
@@ -137,6 +139,8 @@ func Decode(key, value []byte) (coordinator.Record, error) {
 		return r, err
 	case kind == typeShare:
 		return decodeShare(k, value)
+	case kind == typeUptime:
+		return decodeUptime(k, value)
 	case isConsumerKind(consumergroup.Kind(kind)):
 		return decodeConsumer(consumergroup.Kind(kind), k, value)
 	default:
