@@ -5,9 +5,11 @@
 package rewindstate
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"iter"
+	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition/rewind"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -70,12 +72,19 @@ func Of(view *meta.State, topic *meta.Topic, partition int32) (h rewind.History)
 	return h
 }
 
-// Keys returns those of a topic's rewinds, which go when the topic does.
-func Keys(view *meta.State, topic meta.TopicID) (keys []string) {
-	for key := range view.List(rewindPrefix + topic.String() + "/") {
-		keys = append(keys, key)
+// DropDeleted returns the commands that remove the rewinds of topics that no longer exist.
+func DropDeleted(view *meta.State) (commands []meta.Command) {
+	for key := range view.List(rewindPrefix) {
+		text, _, _ := strings.Cut(strings.TrimPrefix(key, rewindPrefix), "/")
+		id, err := base64.RawURLEncoding.DecodeString(text)
+		if err != nil || len(id) != len(meta.TopicID{}) {
+			continue
+		}
+		if _, exists := view.TopicByID(meta.TopicID(id)); !exists {
+			commands = append(commands, meta.DeleteKv{Key: key})
+		}
 	}
-	return keys
+	return commands
 }
 
 // decoded yields the values under a prefix. Only this package writes them, and the metadata has checksums.

@@ -1,6 +1,8 @@
 package integration
 
 import (
+	"cmp"
+	"maps"
 	"testing"
 	"time"
 
@@ -9,7 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 )
 
 func (c *testCluster) awaitCommitted(group, topic string, offset int64) {
@@ -78,4 +83,26 @@ func TestCluster_ASnapshotOfTheMetadataSuspendsDeletion(t *testing.T) {
 	restore()
 	c.start(1)
 	require.True(t, isSuspended())
+}
+
+func TestCluster_RewindsGoWithTheirTopicAlthoughANodeIsAway(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		c := newCluster(t, 2)
+		nodetest.ShareStore(c.machines)
+		c.start(1, 2)
+		log, err := meta.Open(c.ctx, c.node(1).Meta.Join(), meta.Options{})
+		require.NoError(t, err)
+		defer func() { require.NoError(t, log.Close()) }()
+		for topic, storage := range map[string]string{"disk": "disk", "object": "object", "kept": "disk"} {
+			created, err := c.admin().CreateTopic(c.ctx, 1, -1, map[string]*string{"tidemark.storage": &storage}, topic)
+			require.NoError(t, err)
+			require.NoError(t, log.DoAll(c.ctx, rewindstate.Mark{Topic: meta.TopicID(created.ID)}.Record(1, 0, 0)...))
+		}
+		c.stop(2)
+		deleted, err := c.admin().DeleteTopics(c.ctx, "disk", "object")
+		require.NoError(t, cmp.Or(err, deleted.Error()))
+		require.Eventually(t, func() bool { return len(maps.Collect(log.View().List("rewinds/"))) == 1 }, clusterTimeout, 20*time.Millisecond)
+		kept, _ := log.View().Topic("kept")
+		require.Len(t, rewindstate.Of(log.View(), kept, 0).Rewinds, 1)
+	})
 }

@@ -23,19 +23,25 @@ func (s *Set) Reconcile(ctx context.Context, view *meta.State) (err error) {
 		defer s.Lock(name)()
 		s.Apply(id)
 	}
+	mayHaveDeleted := s.reconciled.Load() == nil // while this node was away
 	changed := s.changedTopics(view)
 	// Deletions come first: a new topic of the same name needs the directories.
 	for id := range changed {
 		h, isHosted := s.partitions.get(id)
-		if _, ok := view.TopicByID(id); !ok && isHosted && h.applied != nil {
+		_, exists := view.TopicByID(id)
+		if !exists && isHosted && h.applied != nil {
 			apply(id, h.name)
 		}
+		mayHaveDeleted = mayHaveDeleted || !exists
 	}
 	for id := range changed {
 		t, exists := view.TopicByID(id)
 		if h, isHosted := s.partitions.get(id); exists && (!isHosted || h.stale || h.applied != s.catalog.Definition(view, t)) {
 			apply(id, t.Name)
 		}
+	}
+	if mayHaveDeleted { // after a failure, the next deletion or start removes them
+		err = errors.Join(err, s.meta.DoAll(ctx, rewindstate.DropDeleted(s.meta.View())...))
 	}
 	return errors.Join(err, s.recordRewinds(ctx))
 }
@@ -141,8 +147,7 @@ func (s *Set) drop(id meta.TopicID) {
 		s.env.Log.Error("directories of a deleted topic could not be moved aside", "topic", h.name, "error", err)
 		return
 	}
-	keys := append(rewindstate.Keys(s.meta.View(), id), datadir.DeletingKey(id))
-	s.removeLater(dirs, keys, time.Duration(h.applied.Config.FileDeleteDelayMs)*time.Millisecond)
+	s.removeLater(dirs, []string{datadir.DeletingKey(id)}, time.Duration(h.applied.Config.FileDeleteDelayMs)*time.Millisecond)
 }
 
 // onObjectStore reports whether a topic's records are in tablets. The set holds no logs or directories for it.
