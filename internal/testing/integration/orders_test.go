@@ -265,3 +265,29 @@ func TestEveryOrderOfAMovesFenceBesideAnElection(t *testing.T) {
 		},
 	})
 }
+
+func TestEveryOrderOfAMirrorBesideAnElectionAndARestoreOfItsSource(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: nodes.Offsets, Replicas: []int32{3, 2}, Kind: nodes.Internal}, {Name: "t", IsMirrored: true}},
+		Before: []nodes.Action{nodes.PutInSource("a"), nodes.CommitInSource(), nodes.CopySource(), nodes.Mirror(), nodes.Elect("t", 1)},
+		Steps: []nodes.Action{
+			nodes.PutInSource("lost"), nodes.Elect("t", 2), nodes.Wait(600 * time.Millisecond), // for the answer to an idle fetch
+			nodes.Sequence(nodes.RestoreSource(), nodes.PutInSource("b"), nodes.PutInSource("c"), nodes.CommitInSource()),
+			nodes.CopyOffsets(), nodes.ExpectMirrorPaused(),
+		},
+	})
+}
+
+func TestEveryOrderOfAMirrorsReturnAfterItsSourceHasRemovedATombstone(t *testing.T) {
+	compact := nodes.CompactSource()
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: "t", Kind: nodes.Compacted, IsMirrored: true}},
+		Before: []nodes.Action{
+			nodes.PutInSource("k"), nodes.PutInSource("last"), nodes.Mirror(), nodes.Elect("t", 1), nodes.Wait(time.Second), nodes.CutPower(1, 2, 3),
+			nodes.DeleteInSource("k"), compact, compact, compact, compact,
+		},
+		Steps: []nodes.Action{
+			nodes.Start(1, 2, 3), nodes.Wait(200 * time.Millisecond), nodes.Elect("t", 2), nodes.PutInSource("new"), nodes.ExpectMirrorPaused(),
+		},
+	})
+}

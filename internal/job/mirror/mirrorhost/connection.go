@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/base/kgohook"
+	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorfetch"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
@@ -67,9 +68,20 @@ func newSourceClient(spec mirrorapi.Spec, secrets *mirrorapi.Secrets, hooks ...k
 	if err != nil {
 		return nil, err
 	}
+	if secrets.TLS { // which the client must dial itself
+		opts = append(opts, kgohook.DetectSilence())
+	} else {
+		opts = append(opts, kgo.Dialer(dialSource))
+	}
 	return kgo.NewClient(append(opts,
 		kgo.SeedBrokers(spec.Servers...), kgo.ClientID("tidemark-mirror"), kgo.DisableClientMetrics(),
 		kgo.DialTimeout(clientTimeout), kgo.RetryTimeout(clientTimeout/2), kgo.MetadataMinAge(metadataMinAge),
-		kgo.BrokerMaxReadBytes(256<<20), kgohook.DetectSilence(), kgo.WithHooks(hooks...),
+		kgo.BrokerMaxReadBytes(256<<20), kgo.WithHooks(hooks...),
 	)...)
+}
+
+func dialSource(ctx context.Context, kind, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
+	defer cancel()
+	return network.Dial(ctx, kind, address)
 }

@@ -165,8 +165,14 @@ func ExpectFirstRecord(node int32, topic string) Action {
 
 func createTopics() Action {
 	return action(func(c *cluster) bool {
+		if c.source != nil && (!c.source.start() || !c.source.createTopic()) {
+			return false
+		}
 		request := &kmsg.CreateTopicsRequest{Version: 4, TimeoutMillis: int32(requestTimeout.Milliseconds())}
 		for _, topic := range c.scene.Topics {
+			if topic.IsMirrored {
+				continue
+			}
 			t := kmsg.CreateTopicsRequestTopic{Topic: topic.Name, NumPartitions: -1, ReplicationFactor: -1}
 			t.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: topic.Replicas}}
 			for name, value := range topic.settings() {

@@ -130,6 +130,10 @@ func (p *process) config(disk *memfs.FS) node.Config {
 		Log:           slog.New(traceHandler{process: p}),
 	}
 	config.SQL.Disabled = true
+	if m.cluster.source != nil {
+		config.DefaultReplicationFactor = 3
+		config.MirrorSecret = strings.Repeat("secret", 10)
+	}
 	if p.cannotListen {
 		config.Kafka = append(config.Kafka, config.Kafka[0])
 	}

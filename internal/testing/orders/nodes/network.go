@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -37,6 +38,8 @@ type link struct {
 	key     kmsg.Key // of the last request
 	version int16
 	unread  bytes.Reader
+	// isDirect is set for a mirror's client of this cluster, which sends several requests at once. They have no faults.
+	isDirect atomic.Bool
 
 	mu       sync.Mutex
 	inFlight int // requests that were written and have not arrived
@@ -50,6 +53,9 @@ type route struct {
 
 // connect replaces the dialer of all nodes.
 func (c *cluster) connect(ctx context.Context, _, address string) (net.Conn, error) {
+	if address == sourceAddress {
+		return c.connectToSource(ctx)
+	}
 	i := slices.IndexFunc(c.machines, func(m *machine) bool { return m.addr == address })
 	if i < 0 {
 		return nil, syscall.ECONNREFUSED
@@ -96,6 +102,9 @@ func (l *link) Write(frame []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	if l.isDirect.Load() {
+		return l.Conn.Write(frame)
+	}
 	frame = bytes.Clone(frame)
 	l.mu.Lock()
 	l.inFlight++
@@ -113,7 +122,10 @@ func (l *link) readHeader(frame []byte) (body []byte, err error) {
 	l.key = kmsg.Key(binary.BigEndian.Uint16(frame[4:]))
 	l.version = int16(binary.BigEndian.Uint16(frame[6:]))
 	end := clientIDAt + int(binary.BigEndian.Uint16(frame[clientIDAt-2:]))
-	if number, isNode := strings.CutPrefix(string(frame[clientIDAt:end]), auth.NodeClientID); isNode && l.from == nil {
+	number, isNode := strings.CutPrefix(string(frame[clientIDAt:end]), auth.NodeClientID)
+	if number == "mirror" {
+		l.isDirect.Store(true)
+	} else if isNode && l.from == nil {
 		id, _ := strconv.Atoi(number) // nodes write it
 		l.from = locked(l.cluster, func() *process { return l.cluster.machine(int32(id)).process })
 		if l.from == nil {
@@ -142,6 +154,9 @@ func (l *link) deliver(key kmsg.Key, frame []byte) {
 }
 
 func (l *link) Read(p []byte) (int, error) {
+	if l.isDirect.Load() {
+		return l.Conn.Read(p)
+	}
 	if l.unread.Len() > 0 {
 		return l.unread.Read(p)
 	}
@@ -162,18 +177,21 @@ func (l *link) Read(p []byte) (int, error) {
 func (l *link) readFrame() ([]byte, error) {
 	// The connection may stay open for a request that is on its way, but the caller must not wait for its answer.
 	defer context.AfterFunc(l.open, func() { _ = l.SetReadDeadline(time.Now()) })()
+	frame, err := readFrame(l.Conn)
+	if err == nil && l.to.life.Err() != nil {
+		return nil, io.EOF
+	}
+	return frame, err
+}
+
+func readFrame(conn net.Conn) ([]byte, error) {
 	frame := make([]byte, 4)
-	if _, err := io.ReadFull(l.Conn, frame); err != nil {
+	if _, err := io.ReadFull(conn, frame); err != nil {
 		return nil, err
 	}
 	frame = append(frame, make([]byte, binary.BigEndian.Uint32(frame))...)
-	if _, err := io.ReadFull(l.Conn, frame[4:]); err != nil {
-		return nil, err
-	}
-	if l.to.life.Err() != nil {
-		return nil, io.EOF
-	}
-	return frame, nil
+	_, err := io.ReadFull(conn, frame[4:])
+	return frame, err
 }
 
 // awaitRoute waits while either of two nodes is cut off. Clients reach all nodes.

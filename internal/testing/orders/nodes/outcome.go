@@ -25,6 +25,9 @@ func (c *cluster) checkOutcome() {
 	if !c.retry(recoveryTime, c.observeGroup) {
 		c.failf("the group has no coordinator")
 	}
+	if c.source != nil {
+		c.endMirror()
+	}
 	for _, h := range c.histories {
 		a := locked(c, func() []int32 { return c.assignmentLocked(h.Name).Replicas })
 		if len(a) == 0 {

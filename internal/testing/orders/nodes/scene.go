@@ -25,6 +25,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
+	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
 const (
@@ -51,6 +52,8 @@ type Topic struct {
 	CommitsAlone bool
 	// ElectsUnclean lets a replica lead that has lost records.
 	ElectsUnclean bool
+	// IsMirrored creates it in a further node, the source, from which [Mirror] copies it to all three. Only one topic can have it.
+	IsMirrored bool
 }
 
 // TopicKind is how a topic keeps its records.
@@ -99,6 +102,7 @@ type cluster struct {
 	store    nodetest.Machine // only holds the settings of a shared store, if a topic needs one
 	machines []*machine
 	producer *producer
+	source   *source         // nil unless a topic is mirrored
 	life     context.Context // ends with the run
 	running  sync.WaitGroup  // the goroutines of machines and clients
 
@@ -119,19 +123,25 @@ type cluster struct {
 	shareEpochs  map[int32]int32 // of the next request of the session at each node
 	rewoundTopic string          // has lost the records below groupOffset
 	failures     map[string]bool
+	// sourceAnswers describes those that could have a fault.
+	sourceAnswers map[string]bool
 }
 
 func newCluster(w *orders.World, scene Scene, dial dialer) *cluster {
 	c := &cluster{
 		world: w, scene: scene, dial: dial, metadata: metatest.NewMemory("orders"), view: meta.Empty(),
 		matters: map[uint64]bool{}, lastMessages: map[route]string{}, failures: map[string]bool{},
-		accepted: map[int64]bool{}, shareEpochs: map[int32]int32{},
+		accepted: map[int64]bool{}, shareEpochs: map[int32]int32{}, sourceAnswers: map[string]bool{},
 	}
 	c.changed = sync.NewCond(&c.mu)
 	c.producer = newProducer(c)
 	for _, topic := range scene.Topics {
 		if topic.Kind != Internal {
 			c.histories = append(c.histories, newHistory(topic))
+		}
+		if topic.IsMirrored {
+			c.source = &source{cluster: c, history: c.history(topic.Name), metadata: metatest.NewMemory("source"), disk: memfs.New()}
+			w.Cleanup(func() { c.source.stop() })
 		}
 		if topic.Kind == Tiered || topic.Kind == Movable {
 			nodetest.ShareStore([]*nodetest.Machine{&c.store})
