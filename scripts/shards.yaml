@@ -74,9 +74,19 @@ shards:
     about: the same for whole nodes and the commands
     steps:
       - tests: [internal/node/..., cmd/..., internal/testing/integration]
-        except: [internal/node/ext4_test.go, internal/testing/integration/age_test.go, internal/testing/integration/orders_test.go]
+        except:
+          - internal/node/ext4_test.go
+          - internal/testing/integration/age_test.go
+          - internal/testing/integration/orders_test.go
+          - cmd/tidemark/command/restore_model_test.go
         flags: -p 4 -parallel 4
         nightly: *long-sweeps
+
+  - name: restore
+    about: the procedures of recovery and import under running clients, on one node and on three
+    steps:
+      - tests: [cmd/tidemark/command/restore_model_test.go]
+        flags: -parallel 3
 
   # With one processor, a schedule takes half the time, and its goroutines run in a more repeatable order.
   # A schedule takes up to 13 ms, so a shard has room for about 70,000.
@@ -161,7 +171,13 @@ shards:
     about: every single fault in the scenes of whole nodes with disk topics, and at night every pair
     steps:
       - tests: [internal/testing/integration/orders_test.go]
+        except: ["internal/testing/integration:OrderOfAMirror"]
         nightly: TEST_FAULTS=2
+
+  - name: orders-mirrors
+    about: every single fault in the scenes of a mirror
+    steps:
+      - tests: ["internal/testing/integration:OrderOfAMirror"]
 
   - name: orders-history
     about: the scenes of a store that remembers deleted objects, in which the WAL's start moves

@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -15,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+var errNoSchema = errors.New("the registry lacks the schema")
+
 // modelEvent is a record of the topic "events". It names the schema that it was written with, and that schema's id.
 type modelEvent struct {
 	Name     string `json:"name"`
@@ -24,12 +27,12 @@ type modelEvent struct {
 
 // modelClients keep running while their server is stopped, restored and started. They note what they were told.
 type modelClients struct {
-	kafka, registry  string // they change only while no client runs
-	web              http.Client
-	writing, reading sync.WaitGroup
-	isFinishing      atomic.Bool
-	cancel           context.CancelFunc
-	serial           atomic.Int64
+	kafka, registries []string // they change only while no client runs
+	web               http.Client
+	writing, reading  sync.WaitGroup
+	isFinishing       atomic.Bool
+	cancel            context.CancelFunc
+	serial            atomic.Int64
 
 	mu sync.Mutex
 	// life counts the stops of the server. A write that spans one may have been acknowledged by a log that is lost, and counts for nothing.
@@ -48,9 +51,9 @@ func newModelClients() *modelClients {
 	}
 }
 
-func (c *modelClients) start(kafka, registry string) {
+func (c *modelClients) start(kafka, registries []string) {
 	ctx, cancel := context.WithCancel(context.Background())
-	c.kafka, c.registry, c.cancel = kafka, registry, cancel
+	c.kafka, c.registries, c.cancel = kafka, registries, cancel
 	c.isFinishing.Store(false)
 	c.writing.Go(func() { c.write(ctx, "idempotent", false) })
 	c.writing.Go(func() { c.write(ctx, "transactional", true) })
@@ -72,7 +75,7 @@ func (c *modelClients) abort() {
 }
 
 func (c *modelClients) connect(options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.kafka), kgo.MetadataMinAge(50*time.Millisecond),
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.kafka...), kgo.MetadataMinAge(50*time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }))...)
 	if err != nil {
 		panic(err) // the options are constant
@@ -96,7 +99,7 @@ func (c *modelClients) write(ctx context.Context, writer string, isTransactional
 		serial := c.serial.Add(1)
 		event := modelEvent{Name: fmt.Sprint(writer, serial), Schema: fmt.Sprint(writer, serial/8)}
 		var err error
-		if event.SchemaID, err = c.register(ctx, event.Schema); err != nil {
+		if event.SchemaID, err = c.register(ctx, c.registries[turn%len(c.registries)], event.Schema); err != nil {
 			continue
 		}
 		value, _ := json.Marshal(event) // plain data
@@ -146,16 +149,16 @@ func decodeEvent(value []byte) (event modelEvent) {
 	return event
 }
 
-func (c *modelClients) register(ctx context.Context, name string) (id int32, err error) {
+func (c *modelClients) register(ctx context.Context, registry, name string) (id int32, err error) {
 	body, _ := json.Marshal(map[string]string{"schema": fmt.Sprintf(`{"type":"fixed","name":%q,"size":1}`, name)}) // plain data
 	var answer struct{ ID int32 }
-	err = c.callRegistry(ctx, http.MethodPost, "/subjects/"+name+"/versions", string(body), &answer)
+	err = c.callRegistry(ctx, http.MethodPost, registry+"/subjects/"+name+"/versions", string(body), &answer)
 	return answer.ID, err
 }
 
 func (c *modelClients) schemaName(ctx context.Context, id int32) (string, error) {
 	var answer struct{ Schema string }
-	if err := c.callRegistry(ctx, http.MethodGet, fmt.Sprint("/schemas/ids/", id), "", &answer); err != nil {
+	if err := c.callRegistry(ctx, http.MethodGet, fmt.Sprint(c.registries[0], "/schemas/ids/", id), "", &answer); err != nil {
 		return "", err
 	}
 	var schema struct{ Name string }
@@ -163,8 +166,8 @@ func (c *modelClients) schemaName(ctx context.Context, id int32) (string, error)
 	return schema.Name, err
 }
 
-func (c *modelClients) callRegistry(ctx context.Context, method, path, body string, answer any) error {
-	request, err := http.NewRequestWithContext(ctx, method, c.registry+path, strings.NewReader(body))
+func (c *modelClients) callRegistry(ctx context.Context, method, url, body string, answer any) error {
+	request, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return err
 	}
@@ -177,6 +180,9 @@ func (c *modelClients) callRegistry(ctx context.Context, method, path, body stri
 	text, err := io.ReadAll(response.Body)
 	if err != nil {
 		return err
+	}
+	if response.StatusCode == http.StatusNotFound {
+		return fmt.Errorf("%w: %s", errNoSchema, text)
 	}
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s: %s", response.Status, text)
