@@ -1,8 +1,10 @@
 package tier
 
 import (
+	"context"
 	"sort"
 
+	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
@@ -19,8 +21,44 @@ func isOfHistory(files *kafkalog.Log, s segment) bool {
 	return epoch == s.epoch && last == s.epoch && s.end <= end
 }
 
-// reportLateEpoch reports an epoch file that places the start of an object's epoch after that object. It is not corrected: objects
-// that this replica has uploaded may have the wrong epoch in their keys, and would then be hidden.
+// correctEpochs gives the objects that do not fit the log the epoch of their last batch. A release before 0.10.0 could take
+// the one in the key from an epoch file with a late start. An object that cannot be read stays hidden until the next listing.
+func (r *replica) correctEpochs(ctx context.Context, objects []segment) {
+	files := r.log.Segments()
+	for i, s := range objects {
+		if s.end <= files.LogStart() || s.end > files.LogEnd() || isOfHistory(files, s) {
+			continue
+		}
+		if epoch, err := r.lastEpochOf(ctx, s); err == nil {
+			objects[i].epoch = max(s.epoch, epoch)
+		}
+	}
+}
+
+func (r *replica) lastEpochOf(ctx context.Context, s segment) (epoch int32, _ error) {
+	if known, isKnown := r.lastEpochs.Load(s.key); isKnown {
+		return known.(int32), nil
+	}
+	x, _, err := r.indexRequest(s).Load(ctx)
+	if err != nil || len(x.chunks) == 0 {
+		return s.epoch, err
+	}
+	data, _, err := r.chunkRequest(s, x, x.chunks[len(x.chunks)-1]).Load(ctx)
+	for err == nil && len(data) > 0 {
+		var b batch.Batch
+		b, data, err = batch.Next(data)
+		if err == nil {
+			epoch = b.LeaderEpoch()
+		}
+	}
+	if err == nil {
+		r.lastEpochs.Store(s.key, epoch)
+	}
+	return epoch, err
+}
+
+// reportLateEpoch reports an epoch file that places the start of an object's epoch after that object. It hides no object, and a log
+// corrects only the starts among its local records.
 func (r *replica) reportLateEpoch(chain []segment) {
 	for _, s := range chain {
 		if epoch, isKnown := r.log.Segments().EpochForOffset(s.end - 1); !isKnown || epoch >= s.epoch {

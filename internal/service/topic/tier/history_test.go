@@ -2,6 +2,7 @@ package tier
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -36,5 +37,23 @@ func TestAnEpochFileWithALateStartHidesNoObject(t *testing.T) {
 		_, err := h.log.Read(context.Background(), 1, partition.ReadUncommitted, 200, true)
 		require.ErrorContains(t, err, "does not fit this replica's log")
 		require.NotContains(t, err.Error(), "delete")
+	})
+}
+
+func TestAnObjectWhoseKeyHasTooEarlyAnEpochIsRead(t *testing.T) {
+	run(t, func(t *testing.T, h *host) {
+		h.write("a|")
+		h.cutPower(1)
+		h.write("b|c|d")
+		h.maintain()
+		h.stop()
+		key := h.keys()[1]
+		require.Contains(t, key, "2_1_")
+		content, err := h.store.Get(t.Context(), key)
+		require.NoError(t, err)
+		require.NoError(t, h.store.Put(t.Context(), strings.Replace(key, "2_1_", "2_0_", 1), content))
+		require.NoError(t, h.store.Delete(t.Context(), key))
+		h.start()
+		require.Equal(t, "abcd", h.text())
 	})
 }

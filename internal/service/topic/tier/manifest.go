@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sort"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
@@ -21,6 +22,8 @@ type replica struct {
 	lagBytes atomic.Int64             // in sealed segments that the leader has yet to copy
 	// hasLateEpoch says that Events.LateEpoch was called.
 	hasLateEpoch atomic.Bool
+	// lastEpochs has the leader epochs that were read from objects, by their keys.
+	lastEpochs sync.Map
 	// trimmed is the object that begins below the log start, and since when maintenance has seen that.
 	trimmed struct {
 		key     string
@@ -83,6 +86,7 @@ func (r *replica) load(ctx context.Context) (*manifest, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.correctEpochs(ctx, objects)
 	return r.newManifest(kv.Version, objects), nil
 }
 
