@@ -44,6 +44,8 @@ type fetcher struct {
 
 	mu        sync.Mutex
 	assigned  assignment
+	taken     assignment         // by the session
+	isChanged bool               // since it was taken
 	interrupt context.CancelFunc // ends the current session
 
 	sessionID int32
@@ -72,22 +74,48 @@ func (n *failures) next() (delay time.Duration, persistent bool) {
 	return delay, *n == persistentFailures
 }
 
-func (f *fetcher) assign(partitions assignment) {
+// assign changes the partitions from the next request on. It ends the request under way only for a partition that nobody fetches yet,
+// which are those that it adds and that are not in moving.
+func (f *fetcher) assign(partitions, moving assignment) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !maps.Equal(f.assigned, partitions) {
-		f.assigned = partitions
-		f.interrupt()
+	if maps.Equal(f.assigned, partitions) {
+		return
 	}
+	for id, t := range partitions {
+		if f.assigned[id] != t && moving[id] != t {
+			f.interrupt()
+			break
+		}
+	}
+	f.assigned, f.isChanged = partitions, true
+}
+
+// take returns the partitions, and whether they have changed since its last call.
+func (f *fetcher) take() (_ assignment, isChanged bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	isChanged = f.isChanged
+	f.taken, f.isChanged = f.assigned, false
+	if isChanged {
+		f.manager.wake()
+	}
+	return f.taken, isChanged
+}
+
+func (f *fetcher) hasTaken(id backend.PartitionID, t term) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.taken[id] == t
 }
 
 func (f *fetcher) run(life context.Context) {
 	for life.Err() == nil {
 		ctx, cancel := context.WithCancel(life)
 		f.mu.Lock()
-		partitions := f.assigned
 		f.interrupt = cancel
 		f.mu.Unlock()
+		partitions, _ := f.take()
 		if err := f.session(ctx, partitions); ctx.Err() == nil {
 			f.manager.o.Metrics.FetchErrors.Inc()
 			delay, persistent := f.failures.next()
@@ -113,15 +141,15 @@ func (f *fetcher) session(ctx context.Context, partitions assignment) error {
 		conn.UseBuffer(buffer.Bytes())
 	}
 	cursors, moved := map[backend.PartitionID]*cursor{}, map[backend.PartitionID]*cursor{}
-	for id, t := range partitions {
-		cursors[id] = &cursor{term: t}
-	}
+	forgotten := updateCursors(cursors, moved, partitions)
 	var wakeups partition.Wakeups
 	for epoch := int32(0); ; {
 		if epoch == 0 {
 			maps.Copy(moved, cursors)
+			forgotten = nil
 		}
 		req := f.request(ctx, epoch, moved)
+		req.ForgottenTopics = append(req.ForgottenTopics, forgotten...)
 		answer, err := conn.Request(ctx, req)
 		if err != nil {
 			return err
@@ -134,12 +162,16 @@ func (f *fetcher) session(ctx context.Context, partitions assignment) error {
 		if resp.SessionID == 0 {
 			epoch = 0
 		}
+		forgotten = nil
+		if partitions, isChanged := f.take(); isChanged {
+			forgotten = updateCursors(cursors, moved, partitions)
+		}
 		bytes := 0
 		for _, t := range resp.Topics {
 			for i := range t.Partitions {
 				p := &t.Partitions[i]
 				id := backend.PartitionID{Topic: t.TopicID, Index: p.Partition}
-				if c := cursors[id]; c != nil {
+				if c := cursors[id]; c != nil && c.inSession { // not if it has changed hands during the request
 					bytes += len(p.RecordBatches)
 					f.outcome(c, f.apply(c, p, &wakeups))
 					moved[id] = c
@@ -153,6 +185,27 @@ func (f *fetcher) session(ctx context.Context, partitions assignment) error {
 			_ = backoff.Sleep(ctx, time.Duration(req.MaxWaitMillis)*time.Millisecond)
 		}
 	}
+}
+
+// updateCursors leaves a cursor for each of the partitions, with the new ones in moved. It returns what the session is to forget.
+func updateCursors(cursors, moved map[backend.PartitionID]*cursor, partitions assignment) (forgotten []kmsg.FetchRequestForgottenTopic) {
+	for id, c := range cursors {
+		if _, stays := partitions[id]; stays {
+			continue
+		}
+		delete(cursors, id)
+		delete(moved, id)
+		if c.inSession {
+			forgotten = append(forgotten, kmsg.FetchRequestForgottenTopic{TopicID: id.Topic, Partitions: []int32{id.Index}})
+		}
+	}
+	for id, t := range partitions {
+		if c := cursors[id]; c == nil || c.term != t {
+			cursors[id] = &cursor{term: t}
+			moved[id] = cursors[id]
+		}
+	}
+	return forgotten
 }
 
 // request waits until the moved partitions are durable, and takes them out of moved. Those that are backing off stay in it,

@@ -58,12 +58,13 @@ type manager struct {
 	o        Options
 	fetchers map[source]*fetcher
 	buffers  *lazymem.Pool // of the fetchers' responses
+	taken    chan struct{} // holds a token when a fetcher has taken other partitions
 	throttle backoff.Pacer // of all throttled fetchers; a change of the rate cancels their waits
 }
 
 // Run replicates until the node's life ends.
 func Run(o Options) {
-	m := &manager{o: o, fetchers: map[source]*fetcher{}, buffers: lazymem.New(0)}
+	m := &manager{o: o, fetchers: map[source]*fetcher{}, buffers: lazymem.New(0), taken: make(chan struct{}, 1)}
 	life := o.Env.Life
 	for tick := time.Tick(reviewInterval); life.Err() == nil; _ = backoff.Sleep(life, batchDelay) {
 		changed := o.Meta.Changes()
@@ -73,9 +74,17 @@ func Run(o Options) {
 		select {
 		case <-changed:
 		case <-o.Partitions.ReplicasChanged():
+		case <-m.taken:
 		case <-tick:
 		case <-life.Done():
 		}
+	}
+}
+
+func (m *manager) wake() {
+	select {
+	case m.taken <- struct{}{}:
+	default:
 	}
 }
 
@@ -169,8 +178,35 @@ func withOffsets(a meta.Assignment, leader *partition.Replica) (next meta.Assign
 	return a, changed
 }
 
+// handOver returns the partitions that are moving to a running fetcher of the same leader, and adds them to those of their former
+// fetcher. That goes on copying them until the other's request has been answered, which would otherwise have to be cut off.
+func (m *manager) handOver(followed map[source]assignment) (moving assignment) {
+	moving = assignment{}
+	former := map[backend.PartitionID]source{}
+	for from, f := range m.fetchers {
+		for to, next := range m.fetchers {
+			if to == from || to.leader != from.leader {
+				continue
+			}
+			for id, t := range f.assigned { // which only this goroutine writes
+				if followed[to][id] == t && !next.hasTaken(id, t) {
+					moving[id], former[id] = t, from
+				}
+			}
+		}
+	}
+	for id, from := range former {
+		if followed[from] == nil {
+			followed[from] = assignment{}
+		}
+		followed[from][id] = moving[id]
+	}
+	return moving
+}
+
 // follow starts, updates and stops fetchers.
 func (m *manager) follow(followed map[source]assignment) {
+	moving := m.handOver(followed)
 	for from, f := range m.fetchers {
 		if followed[from] == nil {
 			f.stop()
@@ -179,7 +215,7 @@ func (m *manager) follow(followed map[source]assignment) {
 	}
 	for from, partitions := range followed {
 		if f := m.fetchers[from]; f != nil {
-			f.assign(partitions)
+			f.assign(partitions, moving)
 			continue
 		}
 		ctx, stop := context.WithCancel(m.o.Env.Life)

@@ -217,18 +217,29 @@ func TestOnlyAReplicaOutOfSyncIsThrottled(t *testing.T) {
 	}
 }
 
-func TestAReplicaThatCatchesUpDoesNotShareTheFetchesOfThoseInSync(t *testing.T) {
+func TestAReplicaCatchesUpInFetchesOfItsOwnWhileThoseInSyncKeepTheirConnection(t *testing.T) {
 	run(t, func(r *rig) {
 		r.followTwoPartitions()
 		r.next()
 		r.Reassign(orders, func(a *meta.Assignment) { a.InSync = []int32{2} })
-		<-time.After(4 * batchDelay)
-		var fetched []map[int32]int64
-		for range 2 {
-			r.conn = nil
-			fetched = append(fetched, offsets(r.next()))
-		}
-		require.ElementsMatch(r, []map[int32]int64{{0: 0}, {1: 0}}, fetched)
+		r.Pass(4 * batchDelay)
+		catchingUp := &rig{T: r.T, Node: r.Node, dialed: r.dialed}
+		require.Equal(r, map[int32]int64{0: 0}, offsets(catchingUp.next()))
+		r.replyWithRecord(0)
+		forgotten := []kmsg.FetchRequestForgottenTopic{{TopicID: orders, Partitions: []int32{0}}}
+		require.Equal(r, forgotten, r.next().ForgottenTopics)
+		require.Zero(r, r.log().Offsets().LogEnd, "that partition had left the fetcher")
+
+		r.Reassign(orders, func(a *meta.Assignment) { a.InSync = []int32{2, 1} })
+		r.Pass(4 * batchDelay)
+		catchingUp.replyWithRecord(0)
+		require.Equal(r, map[int32]int64{0: 1}, offsets(catchingUp.next()), "it is copied while the other fetch waits")
+		r.reply(nil)
+		require.Equal(r, map[int32]int64{0: 1}, offsets(r.next()))
+		r.Pass(4 * batchDelay)
+		_, err := catchingUp.conn.Read(make([]byte, 1))
+		require.ErrorIs(r, err, io.EOF)
+		require.Empty(r, r.dialed)
 	})
 }
 
