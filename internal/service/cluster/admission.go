@@ -94,22 +94,26 @@ func (m *Member) replacePrevious(ctx context.Context) error {
 			return err
 		}
 	}
+	directory := regression.NewDirectory{Node: self, ID: o.Data.Identity.DirectoryID, BrokerEpoch: previous.Epoch}
+	isNew := previous.Directory != directory.ID
+	if !known { // only the directories show whether this is the node that the assignments mean
+		isNew = len(o.Data.Found.Partitions) == 0
+	}
 	// A start that failed before it registered has reported the loss. A second report would undo a comparison that has begun since.
-	isReported := m.position.Count > 0 && m.position.Count == regression.Position(o.Meta.View(), self)
-	replaced := known && previous.Directory != o.Data.Identity.DirectoryID && !isReported
-	if replaced && hasReplicas(o.Meta.View(), self) {
+	isReported := directory.IsReported(o.Meta.View())
+	replaced := isNew && !isReported && hasReplicas(o.Meta.View(), self)
+	if replaced && known {
 		o.Env.Log.Warn("the node has a new data directory: its replicas of disk topics are copied from the other nodes")
 	}
 	if m.outdated && hasReplicas(o.Meta.View(), self) {
 		o.Env.Log.Error("the data directory is an old copy: its replicas of disk topics are set aside and copied from the other nodes; " +
 			"partitions without another in-sync replica are offline until 'tidemark cluster elect --unclean'")
 	}
-	return reconcile.Settle(ctx, o.Meta, func(view *meta.State) []meta.Command {
+	lost := replaced || m.outdated
+	err := reconcile.Settle(ctx, o.Meta, func(view *meta.State) []meta.Command {
 		var changes placement.Changes
 		for t := range view.Topics() {
 			for i, a := range t.Assignments() {
-				// Without a registration, only the directories show whether this is the node that the assignment means.
-				lost := replaced || m.outdated || (!known && len(o.Data.Found.Partitions) == 0)
 				if next, changed := placement.WithLoss(a, self, placement.CertainLoss); lost && changed {
 					changes.Add(t.ID, i, next)
 				}
@@ -126,6 +130,10 @@ func (m *Member) replacePrevious(ctx context.Context) error {
 		}
 		return changes.Commands()
 	})
+	if err == nil && replaced {
+		_, err = o.Meta.Do(ctx, directory.Report())
+	}
+	return err
 }
 
 func hasReplicas(view *meta.State, node int32) bool {

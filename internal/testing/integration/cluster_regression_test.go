@@ -86,6 +86,13 @@ func TestCluster_RestoredInSyncSetIsNotTrusted(t *testing.T) {
 }
 
 func TestCluster_AFailedStartAfterARestoreLeavesNoPartitionOffline(t *testing.T) {
+	t.Run("at its listener", func(t *testing.T) { failStartsAfterARestore(t, func(*nodetest.Machine) {}) })
+	t.Run("before its position is on the disk", func(t *testing.T) {
+		failStartsAfterARestore(t, func(m *nodetest.Machine) { require.NoError(t, m.FS.Remove(positionFile)) })
+	})
+}
+
+func failStartsAfterARestore(t *testing.T, afterFailure func(*nodetest.Machine)) {
 	c := newCluster(t, 3).start(allNodes...)
 	c.create("t", nil, allNodes)
 	c.produce("t", "lost with the disks")
@@ -106,6 +113,7 @@ func TestCluster_AFailedStartAfterARestoreLeavesNoPartitionOffline(t *testing.T)
 		_, err := m.TryStart(c.ctx)
 		require.Error(t, err)
 		m.Config.Kafka = nil
+		afterFailure(m)
 	}
 	c.start(allNodes...)
 	log, err = meta.Open(c.ctx, c.node(1).Meta.Join(), meta.Options{})

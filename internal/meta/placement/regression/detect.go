@@ -7,6 +7,7 @@
 package regression
 
 import (
+	"fmt"
 	"strconv"
 	"time"
 
@@ -41,6 +42,28 @@ func confirmedKey(node int32) string { return positionKey(node) + "/confirmed" }
 // Confirm returns the command which records that a node's data directory has a position durably.
 func Confirm(node int32, position uint64) meta.Command {
 	return meta.PutKv{Key: confirmedKey(node), Value: strconv.AppendUint(nil, position, 10)}
+}
+
+// NewDirectory is a data directory that a node has not registered with yet.
+type NewDirectory struct {
+	Node int32
+	ID   [16]byte
+	// BrokerEpoch is that of the node's last registration, or 0. After another one, the directory lacks records again.
+	BrokerEpoch uint64
+}
+
+func (d NewDirectory) key() string   { return positionKey(d.Node) + "/reported" }
+func (d NewDirectory) value() string { return fmt.Sprintf("%x %d", d.ID, d.BrokerEpoch) }
+
+// Report returns the command which records that no assignment counts on the directory's records any more. [Mark] undoes it.
+func (d NewDirectory) Report() meta.Command {
+	return meta.PutKv{Key: d.key(), Value: []byte(d.value())}
+}
+
+// IsReported reports whether the metadata has [NewDirectory.Report].
+func (d NewDirectory) IsReported(view *meta.State) bool {
+	stored, _ := view.Get(d.key())
+	return string(stored.Value) == d.value()
 }
 
 // Outdated reports whether a node's data directory, which has the given position, is an old copy of itself. One without a position
