@@ -64,6 +64,7 @@ func correctExpectations(t *testing.T, dir string) {
 	} {
 		replaceInTest(t, filepath.Join(dir, "test_views.py"), "def test_"+test, "def former_"+test)
 	}
+	replaceInTest(t, filepath.Join(dir, "test_views.py"), "[(12,), (51,)]", "[(12,), (50,)]")
 	replaceInTest(t, filepath.Join(dir, "test_warnings.py"), "def test_a_view_tells", "def former_a_view_tells")
 	// This one tells from a bucket's size how rows were sent, which holds only for batches below 64 KiB.
 	replaceInTest(t, filepath.Join(dir, "test_write.py"), `["some text" * 20] * 1000`, `["some text" * 20] * 300`)

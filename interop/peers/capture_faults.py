@@ -89,6 +89,25 @@ class Kills(Scene):
         self.assertEqual(self.changes("t").num_rows, 20001)
         self.assertEqual(self.count(), 19999)
 
+    def test_reads_fail_during_the_first_copy_and_while_a_table_is_stopped(self) -> None:
+        self.sql("create table t (id int primary key); insert into t select generate_series(1, 20000)")
+        self.create(copy_rate=100)
+        until("progress is shown", lambda: any(t.read_rows for t in self.db.captures.describe(self.name).tables.values()))
+        with tidemark.connect(self.db._connection.uri) as strict:
+            count = strict.table(f"{self.name}.t").count_rows
+            self.assertRaisesRegex(tidemark.OutdatedError, "still being copied.*capture pause", count)
+            self.db.captures.pause(self.name)
+            self.assertLess(count(), 20000)
+            self.db.captures.alter(self.name, copy_rate=0)
+            self.db.captures.resume(self.name)
+            self.wait()
+            self.assertEqual(count(), 20000)
+            self.sql("alter table t drop constraint t_pkey")
+            self.stopped()
+            self.assertRaisesRegex(tidemark.OutdatedError, "is stopped in its capture", count)
+            self.db.captures.pause(self.name)
+            self.assertEqual(count(), 20000)
+
     def test_a_recovery_from_the_store_goes_on_without_a_repair(self) -> None:
         self.capture(PLAIN)
         self.step(CHANGE)

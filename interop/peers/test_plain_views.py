@@ -253,8 +253,6 @@ class PlainViewTest(unittest.TestCase):
         self.db.views.pause(self.named("@.totals"))
         self.sql("create or replace view @.staged as select city, total * 3 as total from @.orders")
         self.assertIn("may keep its earlier rows", self.notices[-1])
-        self.refused("select * from @.totals", "is stopped")
-        self.sql("set stale_reads = on")
         self.db.views.resume(self.named("@.totals"))
         self.sql("refresh materialized view @.totals")
         self.assert_totals(36, 3)
@@ -294,6 +292,8 @@ class PlainViewTest(unittest.TestCase):
         self.refused("alter table @.staged replace with @.next", "does not exist")
         self.sql("create view @.next as select city from @.orders; alter table @.staged replace with @.next")
         self.assertIn("may keep its earlier rows", self.notices[-1])
+        self.refused("select * from @.totals", "is stopped")
+        self.sql("set stale_reads = on")
         self.assert_totals(120, 10)
         self.assertIn("out of date", self.notices[-1])
 
