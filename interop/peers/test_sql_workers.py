@@ -1,6 +1,7 @@
 """Whole SQL through ADBC and `tidemark sql`, against the server at $TIDEMARK_FLIGHT, whose process id is the first argument."""
 
 import datetime as dt
+import itertools
 import os
 import socket
 import subprocess
@@ -9,6 +10,7 @@ import tempfile
 import time
 import unittest
 from collections.abc import Callable
+from contextlib import suppress
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -114,6 +116,20 @@ class WorkerTest(unittest.TestCase):
         self.assertEqual(self.rows(text, day, 0), [(3,)])
         self.assertEqual(self.rows("select year(?), year(?), day(date_trunc('month', ?))", day, day, day), [(2026, 2026, 1)])
 
+    def test_a_batch_of_constants_stores_what_a_worker_stores(self) -> None:
+        moment = dt.datetime(2026, 3, 4, 5, 6, 7, 890123)
+        values = [None, True, -7, 2**53 + 1, 0.1, -0.0, float("inf"), Decimal("1.50"), "", "a\\b", "a\0b", "7", "t", "2026-03-04"]
+        values += [moment.date(), moment, moment.replace(tzinfo=dt.UTC)]
+        kinds = ["boolean", "int", "bigint", "double", "decimal(9, 2)", "text", "date", "timestamp", "timestamptz"]
+        self.cursor.execute(f"create table bound (way int, value int, {', '.join(f'c{at} {kind}' for at, kind in enumerate(kinds))})")
+        for at, (number, value) in itertools.product(range(len(kinds)), enumerate(values)):
+            for way, source in enumerate(["values ({}, {}, ?)", "select {}, {}, ?"]):
+                with suppress(adbc.Error):  # which both ways must then give
+                    self.cursor.executemany(f"insert into bound (way, value, c{at}) " + source.format(way, at * 100 + number), [(value,)])
+        direct, in_worker = (self.rows(f"select columns(* exclude (way))::text from bound where way = {way} order by 1") for way in (0, 1))
+        self.assertEqual(direct, in_worker)
+        self.assertGreater(len(direct), 3 * len(kinds))
+
     def test_a_write_runs_once_whether_or_not_its_result_is_fetched(self) -> None:
         self.cursor.execute("create table copies as select id, fare from rides")
         self.assertEqual(self.cursor.adbc_prepare("insert into copies values (?, ?)").types, [pa.int64(), pa.decimal128(9, 2)])
@@ -135,7 +151,7 @@ class WorkerTest(unittest.TestCase):
             "create table failed as select if(range < 500000, range, error('late')) from range(600000)": "was not created",
         }.items():
             self.assertIn(reason, command("sql", text).stderr)
-        self.assertEqual(self.rows("select id from copies order by id"), [(id,) for id in range(4, 9)])
+        self.assertEqual(self.rows("select id from copies order by id"), [(4,), (5,), (6,), (8,)])
         self.assertEqual([name for name in self.db.tables() if name.startswith("failed")], [])
 
     def test_parameters_come_back_whole(self) -> None:

@@ -2,10 +2,12 @@ package sqlserver
 
 import (
 	"context"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
@@ -91,12 +93,70 @@ func (s *Server) insertTogether(ctx context.Context, h handle, values Values) (r
 		}
 		return nil
 	}
-	if executions == 1 {
-		err = runAll(ctx)
-	} else {
-		err = s.writes.Together(ctx, runAll)
+	inWorkers := func() error {
+		if executions == 1 {
+			return runAll(ctx)
+		}
+		return s.writes.Together(ctx, runAll)
 	}
+	d := sqlwrite.Parse(h.Query, false)
+	var sets [][]pgtypes.Value
+	if d.ChangesRows() {
+		sets = asTexts(all, d.Parameters)
+	}
+	if len(sets) == 0 {
+		err = inWorkers()
+		return rows, err
+	}
+	counts, err := s.writes.RunBatch(ctx, d, s.NewSession(clientID(ctx)), sets)
+	for _, count := range counts {
+		rows += count
+	}
+	err = OrInWorker(err, inWorkers)
 	return rows, err
+}
+
+// asTexts returns the values of each execution, or nil unless their types mean the same to DuckDB and to a statement that needs no worker.
+func asTexts(all []arrow.RecordBatch, parameters int) (sets [][]pgtypes.Value) {
+	const maxValues = 1 << 20
+	for _, batch := range all {
+		first := len(sets)
+		if int(batch.NumCols()) != parameters || (first+int(batch.NumRows()))*parameters > maxValues {
+			return nil
+		}
+		for range batch.NumRows() {
+			sets = append(sets, make([]pgtypes.Value, parameters))
+		}
+		for column, field := range batch.Schema().Fields() {
+			if !isPlainParameter(field) {
+				return nil
+			}
+			oid := pgtypes.Of(field).OID
+			encoder := pgtypes.NewEncoder(field, batch.Column(column), pgtypes.Format{Zone: time.UTC})
+			for row, set := range sets[first:] {
+				set[column] = pgtypes.Value{OID: oid, IsNull: encoder.IsNull(row)}
+				if set[column].IsNull {
+					continue
+				}
+				text, err := encoder.Append(nil, row)
+				if err != nil {
+					return nil
+				}
+				set[column].Text = string(text)
+			}
+		}
+	}
+	return sets
+}
+
+func isPlainParameter(field arrow.Field) bool {
+	switch t := field.Type.(type) {
+	case *arrow.TimestampType:
+		return t.Unit != arrow.Nanosecond
+	case *arrow.NullType, *arrow.BooleanType, *arrow.Float64Type, *arrow.Decimal128Type, *arrow.StringType, *arrow.Date32Type:
+		return true
+	}
+	return arrow.IsSignedInteger(field.Type.ID())
 }
 
 // batchOf returns nil unless ctx is that of [sqlwrite.Service.Together].

@@ -37,7 +37,10 @@ func (s *Server) parseDirect(query string, parameters []byte) *sqlwrite.Direct {
 	if s.writes == nil || parameters != nil {
 		return nil
 	}
-	return sqlwrite.Parse(query, false)
+	if d := sqlwrite.Parse(query, false); d != nil && d.Parameters == 0 {
+		return d
+	}
+	return nil
 }
 
 func (s *Server) executeDirect(ctx context.Context, d *sqlwrite.Direct, query string) (int64, error) {

@@ -77,6 +77,9 @@ func (p *parser) scalar() (c constant) {
 		}
 		p.next()
 		c.parameter = int(n)
+	case !p.isPostgres && p.take("?"):
+		p.marks++
+		c.parameter = p.marks
 	case p.isPostgres && p.is("n") && strings.HasPrefix(p.rest, "'"): // a char(n), whose spaces at the end PostgreSQL drops
 		p.next()
 		c.text = strings.TrimRight(p.quotedText(), " ")

@@ -14,7 +14,9 @@ type parser struct {
 	rest string
 	// isPostgres puts the names without quotes into lower case.
 	isPostgres bool
-	err        error
+	// marks counts the parameters that were written as ?.
+	marks int
+	err   error
 }
 
 func newParser(text string, isPostgres bool) parser {
