@@ -199,6 +199,9 @@ func parseSearchPath(text string) (path []string, _ error) {
 			path = append(path, t.value())
 		}
 	}
+	if slices.Contains(path, "pg_temp") && !slices.Equal(path, []string{"pg_catalog", "pg_temp"}) { // tools set that to find no user's names
+		return nil, errorf("0A000", "search_path cannot have pg_temp: temporary tables are always found first, and only CREATE TEMPORARY TABLE makes one")
+	}
 	return path, nil
 }
 

@@ -729,7 +729,10 @@ func TestAStoppedLoadRefusesTheRetryAlsoAfterARebuild(t *testing.T) {
 		r.expect(retry, "42000")
 		r.runJobs()
 		r.pass(10 * time.Second)
+		feeds := r.service.o.Tables.Feeds
+		require.ErrorContains(t, feeds.CheckRead(r.ctx, "t", nil, ""), "only a part of an INSERT")
 		r.expect(retry, "42000", "drop table "+staged, ok, retry, ok)
+		require.NoError(t, feeds.CheckRead(r.ctx, "t", nil, ""))
 		r.requireNoLoad()
 	})
 }

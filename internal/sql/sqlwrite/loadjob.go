@@ -73,14 +73,29 @@ func (s *Service) describeLoad(ctx context.Context, view *meta.State, name strin
 	return job, nil
 }
 
+// partialLoads is a [tableservice.Feeder] that refuses the reads of a table which has only a part of a statement.
+func (s *Service) partialLoads(_ *meta.State, t *tablecatalog.Table) (feeds []tableservice.Feed) {
+	for _, l := range s.stoppedLoads(t) {
+		problem := tableservice.Problem{
+			Message: fmt.Sprintf("table %q has only a part of an INSERT or COPY; 'tidemark jobs' says how to store the rest", t.Name),
+			Pause:   "DROP TABLE " + quoted(l.Staged), DelaysNothing: true,
+		}
+		problems := func(context.Context) []tableservice.Problem { return []tableservice.Problem{problem} }
+		lag := func(context.Context) jobapi.Lag { return jobapi.Lag{} } // unknown
+		feeds = append(feeds, tableservice.Feed{Problems: problems, Lag: lag, HasNoJob: true})
+	}
+	return feeds
+}
+
 // canResume reports whether the buckets of a stopped load's target know which of its rows they have.
 func (s *Service) canResume(l tablecatalog.Load) bool { return !l.IsRebuilt && s.hasTables(l) }
 
+func quoted(name string) string {
+	database, table := protocol.SplitName(name)
+	return fmt.Sprintf("%q.%q", database, table)
+}
+
 func (s *Service) stoppedAdvice(table string, l tablecatalog.Load) string {
-	quoted := func(name string) string {
-		database, table := protocol.SplitName(name)
-		return fmt.Sprintf("%q.%q", database, table)
-	}
 	if !s.canResume(l) {
 		return fmt.Sprintf("Since the table was rebuilt, it is unknown which rows it lacks. Save what you need from %s, whose last %d rows are those of the statement, "+
 			"and then run DROP TABLE %[1]s", quoted(l.Staged), l.Rows)

@@ -131,6 +131,7 @@ func New(o Options) *Service {
 	}
 	s := &Service{o: o, commits: newCommits(), resumed: budget.New(resumedLoads)}
 	s.jobs = s.newJobs()
+	o.Tables.Hooks.Feeders.Add(s.partialLoads)
 	return s
 }
 
