@@ -211,7 +211,7 @@ func (f *follower) advance(records []convert.Record, b *convert.Batch) {
 		p.Errors += int64(len(b.Failures))
 		if len(b.Failures) > 0 {
 			last := b.Failures[len(b.Failures)-1]
-			p.LastError = explain(&records[last.Index], last.Err)
+			p.LastError = f.def.explain(&records[last.Index], last.Err)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package ingest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -149,6 +150,14 @@ func (f *follower) reportGap(ctx context.Context, c chunk) {
 
 func explain(record *convert.Record, err error) string {
 	return supervisor.Shorten(fmt.Sprintf("partition %d, offset %d: %v", record.Partition, record.Offset, err))
+}
+
+// explain is for a reason that is stored or logged. With exclusions it quotes no value, since that could be of an excluded field.
+func (d *definition) explain(record *convert.Record, err error) string {
+	if len(d.Exclude) > 0 {
+		err = errors.New(convert.RedactReason(err.Error(), convert.Record{}))
+	}
+	return explain(record, err)
 }
 
 // beginRound waits while a rebuild pauses the writes to the table. The next pause waits for the call of end.
