@@ -12,7 +12,7 @@ public class PostgresJdbc {
     public static void main(String[] args) throws Exception {
         String url = "jdbc:postgresql://" + System.getenv("PGHOST") + ":" + System.getenv("PGPORT") + "/tidemark?user=ana";
         TimeZone.setDefault(TimeZone.getTimeZone(args.length > 0 ? "UTC" : "Europe/Berlin"));
-        try (Connection db = DriverManager.getConnection(url + (args.length > 0 ? "&prepareThreshold=-1" : ""))) {
+        try (Connection db = DriverManager.getConnection(url + (args.length > 0 ? "&prepareThreshold=-1&options=-c%20postgres_semantics%3Doff" : ""))) {
             if (args.length > 0) {
                 answer(db);
             } else {

@@ -96,6 +96,8 @@ class Declared(unittest.TestCase):
             )
             self.refused(*(f"select {value} from {table}" for value in ("max(u)", "max(ip)", "greatest(name, 'A')", "u >= 'medium'")))
             self.refused(f"select id from {table} where u >= 'medium'", f"select id from {table} order by u")
+        self.same("create table documents (doc jsonb)")
+        self.refused("select count(*) from documents where doc = '{}'")
         self.refused("create view worst as select max(u) from tickets", "delete from tickets where u < 'medium'")
         self.same("create materialized view last as select u, max(name) as name from tickets group by u", "select name from last order by 1")
         for kind in "table", "view":

@@ -154,6 +154,7 @@ CORRECTED = [
     "select string_agg(distinct name || ratio::text, ',' order by name || ratio::text) from t",
     "select regexp_split_to_table(lower(name), '') from t where id = 1",
     "select total / 3 * 3 = total, (total + 0.51) / 3 = 0.67, total / id between 1.25 and 1.5, total / 3 > (select avg(total) from t) from t order by id",
+    "select id, total / 3 / 7 in (1, 2) from (select *, avg(total) over () as mean from t) u where '0.2' < abs(total - mean) / mean order by id",
     "select id from t where name <> '1-2-3' and name not like '01/02/03' and '1-2-3'::text <> '' order by id",
     "select x::text from (values (9), (10)) t(x) order by x",
     "select at, max(at) over (order by at) from (select t_us as at from t) u where at > '2026-01-01' order by at",
@@ -201,7 +202,6 @@ to_char(1234567::real, '9999999.9')
 max(n) from (select ntile(x) over (order by x desc) as n from (values (2), (1)) t(x)) u
 "A" from (select 1 as a, 2 as "A") t
 pg_typeof(sum(1))
-1 from t where total / 3 / 7 = 1
 """.strip().splitlines()
 REFUSED_BY_DUCKDB_1 = [
     "select id from t where (id, n) not in (select 9, null::int)",
@@ -519,6 +519,10 @@ class Dialect(unittest.TestCase):
                 return b"".join(copy)
 
         self.assertEqual(copied(self.sessions("off")["2"]), copied(self.theirs))
+
+    def test_a_comparison_fails_if_a_floats_last_digits_would_decide_it(self) -> None:
+        for ours in self.sessions("on").values():
+            self.assertRaisesRegex(errors.DataError, "with one division", rows, ours, "select total / 3 / 7 * 21 = total from t")
 
     def test_what_would_differ_is_refused_with_another_spelling(self) -> None:
         ours = self.sessions("on")["2"]

@@ -43,7 +43,7 @@ def _with_infinity(base: type[Loader]) -> type[Loader]:
 
 @functools.cache
 def connection() -> psycopg.Connection[Any]:
-    db = psycopg.connect(autocommit=True, cursor_factory=psycopg.RawCursor)
+    db = psycopg.connect(autocommit=True, cursor_factory=psycopg.RawCursor, options="-c postgres_semantics=off")  # DuckDB is the reference
     for name in "date", "timestamp":
         for form in psycopg.pq.Format:
             base = db.adapters.get_loader(db.adapters.types[name].oid, form)

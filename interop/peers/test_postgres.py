@@ -136,7 +136,7 @@ class Psycopg(unittest.TestCase):
     def test_a_failed_batch_says_what_it_has_stored(self) -> None:
         self.db.execute("create table batched as select 0::int as n")
         rows = [[1], [2], [2**40]]
-        self.assertRaises(errors.InvalidTextRepresentation, self.db.cursor().executemany, "insert into batched values (%s::bigint)", rows)
+        self.assertRaises(errors.NumericValueOutOfRange, self.db.cursor().executemany, "insert into batched values (%s::bigint)", rows)
         self.assertEqual(self.one("select count(*) from batched"), (1,))
         with self.assertRaisesRegex(errors.Error, r"No row of this statement .* \(statements that wrote: 2, rows: 2\)"):
             self.db.cursor().executemany("insert into batched select %s::bigint", rows)

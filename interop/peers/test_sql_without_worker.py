@@ -91,7 +91,7 @@ class OrderTest(Case):
         try:
             answer = ask(query, values)
         except (psycopg.Error, adbc.Error) as error:
-            self.assertIn("DuckDB 1 keeps only the microseconds", str(error), query)
+            self.assertRegex(str(error), "DuckDB 1 keeps only the microseconds|has the type jsonb", query)
             return False
         to_prepare = 1 if values and ask == self.by_flight else 0
         if metric("requests_total|cache_hits_total") > before + to_prepare:
@@ -226,7 +226,7 @@ class CacheTest(Case):
     def test_nothing_is_kept_that_depends_on_time_chance_or_the_session(self) -> None:
         self.db.write(self.name, {"n": [3], "seen": pa.array([0], pa.timestamp("us"))})
         values = ["now()", "current_date", "CURRENT_TIMESTAMP", "localtime", "today()", "age(seen)", "seen.age()", "ago(interval 1 day)"]
-        values += ["random()", "pg_catalog.random()", "uuid()", "(select random())", "list_transform([n], lambda x: random())"]
+        values += ["random()", "pg_catalog.random()", "uuid()", "(select random())", "list_transform([n], lambda x: random())[1]"]
         values += ["reservoir_quantile(n, 0.5)", "'12:00'::timetz", "'12:00'::time with time zone"]
         values += ["current_user", "pg_backend_pid()", "current_setting('timezone')", "(select count(*) from pg_class)"]
         values += ["(select count(*) from information_schema.tables)", "(select count(*) from duckdb_tables())"]

@@ -86,7 +86,7 @@ def check(directory: Path, has_lakes: bool) -> None:
         rows = postgres.execute(text.encode()).fetchall()
         return pa.table([pa.array([row[at] for row in rows], kind) for at, kind in enumerate(schema.types)], schema=schema)
 
-    postgres = psycopg.connect(autocommit=True)
+    postgres = psycopg.connect(autocommit=True, options="-c postgres_semantics=off")  # DuckDB is the reference
     ways: dict[str, Callable[[str], pa.Table]] = {
         "db.sql": lambda query: db.sql(query).to_arrow_table(),
         "Flight SQL": through_adbc,

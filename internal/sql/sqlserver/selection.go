@@ -8,7 +8,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
@@ -104,11 +106,23 @@ func (s *Selection) MayDifferInPostgres(values arrow.RecordBatch) bool {
 		return false
 	case st.where.MayRoundConstants(st.table):
 		return true
-	case len(st.textTypes) == 0:
-		return false
 	}
 	where, ok := st.withValues(values)
-	return !ok || len(st.textTypes.Warnings(where.Comparisons()...)) > 0
+	if !ok {
+		return true
+	}
+	comparisons := where.Comparisons()
+	return len(st.textTypes.Warnings(comparisons...)) > 0 || slices.ContainsFunc(comparisons, st.comparesJSON)
+}
+
+// comparesJSON relies on JSON being the only extension type that is stored as text.
+func (st *statement) comparesJSON(c filter.Comparison) bool {
+	for i := range st.table.NumFields() {
+		if f := st.table.Field(i); strings.EqualFold(f.Name, c.Column) && arrowcast.IsExtension(f) && rowcodec.IsText(f.Type) {
+			return true
+		}
+	}
+	return false
 }
 
 // keyWarnings returns those for the columns of a key that have another type in PostgreSQL.

@@ -10,7 +10,7 @@ import (
 // FedColumns is what a job knows of its table's columns beyond their stored types.
 type FedColumns struct {
 	flightrpc.SQLColumns
-	// Origins has, for a text column, the columns of the job's sources whose values it has unchanged.
+	// Origins has, for a text column, the columns of the job's sources whose values it has unchanged, or else whose collation it has.
 	Origins map[string][]Origin
 }
 

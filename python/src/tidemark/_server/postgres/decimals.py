@@ -55,3 +55,11 @@ def checked(boundary: float, is_float: bool) -> str:
         "value := @value, unit := @unit, scaled := abs(CAST(@value AS DOUBLE)) * @unit",
         f"if({is_inexact} AND {distance} * pow(10, 14) < @scaled + 1000 * @unit, error({reason}), {result})",
     )
+
+
+def compared(others: int) -> str:
+    """Returns $1 as a float, and fails if its last digits decide how it compares with one of the further operands."""
+    value = "CAST($1 AS DOUBLE)"
+    is_near = " OR ".join(f"abs({value} - CAST(${at + 2} AS DOUBLE)) * pow(10, 11) < 1 + abs({value})" for at in range(others))
+    reason = f"'PostgreSQL may compare ' || {value} || ' the other way; write the expression with one division, or round it'"
+    return f"CASE WHEN {is_near} THEN error({reason}) ELSE {value} END"

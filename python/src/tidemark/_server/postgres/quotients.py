@@ -170,12 +170,15 @@ class _Roundings:
         measured = [(each, exact) for each in formulas if each.quotients and (exact := self._measure(each)) and exact.divisions]
         if not any(node.function == "/" for formula, _ in measured for node in formula.quotients):
             return
-        if not self._session.is_strict or any(exact.needs_floats or exact.divisions > 1 for _, exact in measured):
+        if not self._session.is_strict:
             self._session.notices.add(_COMPARED)
-            return
-        for node in (node for formula, _ in measured for node in formula.quotients):
-            for each in self._tree.copies(node):
-                self._divide(each)
+        elif any(exact.needs_floats or exact.divisions > 1 for _, exact in measured):
+            pairs = list(comparison.comparisons())[::2]  # which all have the same left side
+            self._tree.replace(pairs[0][0], decimals.compared(len(pairs)), pairs[0][0], *(right for _, _, right in pairs))
+        else:
+            for node in (node for formula, _ in measured for node in formula.quotients):
+                for each in self._tree.copies(node):
+                    self._divide(each)
         self._tree.find_nodes()
 
     def _round(self, rounding: Node) -> None:
