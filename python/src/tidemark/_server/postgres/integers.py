@@ -41,7 +41,8 @@ def refuse_zero_divisors(tree: Tree, session: Session) -> None:
     for node in tree.calls("/", "//", "%", "mod") if session.is_strict and session.can_change else ():
         if is_written(node) and len(node.arguments) == 2 and _may_be_zero(node.arguments[1]):
             dividend, divisor = node.arguments
-            tree.replace(divisor, "CASE WHEN $2 = 0 AND $1 IS NOT NULL THEN error('division by zero') ELSE $2 END", dividend, divisor)
+            is_number = "CAST($1 AS VARCHAR) NOT IN ('nan', '-nan')"  # PostgreSQL divides null and NaN by zero
+            tree.replace(divisor, f"CASE WHEN $2 = 0 AND {is_number} THEN error('division by zero') ELSE $2 END", dividend, divisor)
 
 
 def _may_be_zero(value: Node) -> bool:
