@@ -227,20 +227,25 @@ func (w *writing) target(table *protocol.Table, file *tablefile.File) (*arrow.Sc
 	return arrow.NewSchema(fields, nil), missing, err
 }
 
+// maxKeptBytes bounds the rows that wait in memory between their check and their write, instead of being read again.
+const maxKeptBytes = 64 << 20
+
 // checkFiles finds a bad value before anything is stored, so that the corrected files can be written again. It leaves out pipes.
 func (w *writing) checkFiles(table *protocol.Table) error {
 	if w.dryRun {
 		return nil
 	}
+	room := int64(maxKeptBytes)
 	for _, file := range w.inputs.files {
 		target, _, err := w.target(table, file)
 		if err != nil {
 			return err
 		}
-		err = file.Check(target, func(rows arrow.RecordBatch) error { return checkSums(table.Options, file.Present(rows)) })
+		kept, err := file.Check(target, room, func(rows arrow.RecordBatch) error { return checkSums(table.Options, file.Present(rows)) })
 		if err != nil {
 			return err
 		}
+		room -= kept
 	}
 	return nil
 }

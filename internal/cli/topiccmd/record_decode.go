@@ -1,12 +1,10 @@
 package topiccmd
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
+	"encoding/base64"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -15,19 +13,40 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/base/units"
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 )
 
 var errNoObject = errors.New("a record is no JSON object with key, value, headers, timestamp and partition")
 
-// recordFields and headerFields map the fields of our JSON, kcat's and rpk's to ours. Those that map to "" say where a record was
-// read, and are no part of it.
+// maxJSONDepth is that of encoding/json.
+const maxJSONDepth = 10_000
+
+// field is a member of a record or a header.
+type field int
+
+// The base64 of a key or value follows it.
+const (
+	ignoredField field = iota // it says where a record was read, and is no part of it
+	keyField
+	keyBase64Field
+	valueField
+	valueBase64Field
+	headersField
+	timestampField
+	partitionField
+	nameField
+)
+
+var fieldNames = [...]string{"", "key", "key_base64", "value", "value_base64", "headers", "timestamp", "partition", "name"}
+
+// recordFields and headerFields have the names of our JSON, kcat's and rpk's.
 var (
-	recordFields = map[string]string{
-		"key": "key", "key_base64": "key_base64", "value": "value", "payload": "value", "value_base64": "value_base64",
-		"headers": "headers", "timestamp": "timestamp", "ts": "timestamp", "partition": "partition",
-		"topic": "", "offset": "", "tstype": "", "broker": "",
+	recordFields = map[string]field{
+		"key": keyField, "key_base64": keyBase64Field, "value": valueField, "payload": valueField, "value_base64": valueBase64Field,
+		"headers": headersField, "timestamp": timestampField, "ts": timestampField, "partition": partitionField,
+		"topic": ignoredField, "offset": ignoredField, "tstype": ignoredField, "broker": ignoredField,
 	}
-	headerFields = map[string]string{"name": "name", "key": "name", "value": "value", "value_base64": "value_base64"}
+	headerFields = map[string]field{"name": nameField, "key": nameField, "value": valueField, "value_base64": valueBase64Field}
 )
 
 // parseJSONRecord parses one JSON object, all of which must find a place in the record. The partition is -1 when it names none.
@@ -35,116 +54,88 @@ func parseJSONRecord(text []byte) (*kgo.Record, error) {
 	if !utf8.Valid(text) {
 		return nil, errors.New("the JSON is not UTF-8; convert it, or put bytes into key_base64 and value_base64")
 	}
-	if !json.Valid(text) {
+	object := jsonscan.SkipSpace(jsonscan.View(text))
+	checker := jsonscan.Checker{MaxDepth: maxJSONDepth}
+	if checker.CheckWhole(object) != nil || object[0] != '{' {
 		return nil, errNoObject
 	}
-	f, err := parseFields(text, recordFields)
+	f, err := parseFields(object, recordFields)
 	if err != nil {
 		return nil, err
 	}
 	r := &kgo.Record{Partition: -1}
-	if raw := f["partition"]; raw != nil && json.Unmarshal(raw, &r.Partition) != nil {
-		return nil, fmt.Errorf("partition is %.40s: expected a whole number", raw)
+	if f.has(partitionField) {
+		partition, err := strconv.ParseInt(f[partitionField], 10, 32)
+		if err != nil {
+			return nil, fmt.Errorf("partition is %.40s: expected a whole number", f[partitionField])
+		}
+		r.Partition = int32(partition)
 	}
-	if r.Timestamp, err = parseTimestamp(f["timestamp"]); err != nil {
-		return nil, fmt.Errorf("timestamp is %.40s: %w", f["timestamp"], err)
+	if f.has(timestampField) {
+		if r.Timestamp, err = parseTimestamp(f[timestampField]); err != nil {
+			return nil, fmt.Errorf("timestamp is %.40s: %w", f[timestampField], err)
+		}
 	}
-	if r.Key, err = f.bytes("key"); err != nil {
+	if r.Key, err = f.bytes(keyField); err != nil {
 		return nil, err
 	}
-	if r.Value, err = f.bytes("value"); err != nil {
+	if r.Value, err = f.bytes(valueField); err != nil {
 		return nil, err
 	}
-	if r.Headers, err = parseJSONHeaders(f["headers"]); err != nil {
-		return nil, fmt.Errorf("headers: %w", err)
+	if f.has(headersField) {
+		if r.Headers, err = parseJSONHeaders(f[headersField]); err != nil {
+			return nil, fmt.Errorf("headers: %w", err)
+		}
 	}
 	return r, nil
 }
 
-// eachMember visits the members of an object in order, repeated names too. The value of null is nil.
-func eachMember(object []byte, visit func(name string, value json.RawMessage) error) error {
-	d := json.NewDecoder(bytes.NewReader(object))
-	if open, _ := d.Token(); open != json.Delim('{') {
-		return errNoObject
-	}
-	for d.More() {
-		name, err := d.Token()
-		var value json.RawMessage
-		if err := cmp.Or(err, d.Decode(&value)); err != nil {
-			return err
-		}
-		if string(value) == "null" {
-			value = nil
-		}
-		if err := visit(name.(string), value); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+// fields has the JSON of each member of an object, or "".
+type fields [len(fieldNames)]string
 
-// fields are the members of an object under our names.
-type fields map[string]json.RawMessage
-
-func parseFields(object []byte, known map[string]string) (fields, error) {
-	f := fields{}
-	return f, eachMember(object, func(name string, value json.RawMessage) error {
+func parseFields(object string, known map[string]field) (f fields, _ error) {
+	for key, value := range jsonscan.Members(object) {
+		name := jsonscan.Unquote(key)
 		ours, ok := known[strings.ToLower(name)]
 		if !ok {
-			return fmt.Errorf(`unknown field %.40q; put the content under "value", or leave out --input json to write each line as it is`, name)
+			return f, fmt.Errorf(`unknown field %.40q; put the content under "value", or leave out --input json to write each line as it is`, name)
 		}
-		if _, twice := f[ours]; twice && ours != "" {
-			return fmt.Errorf("%s is given twice", ours)
+		if f[ours] != "" && ours != ignoredField {
+			return f, fmt.Errorf("%s is given twice", fieldNames[ours])
 		}
 		f[ours] = value
-		return nil
-	})
+	}
+	return f, nil
 }
 
-// bytes returns a field that may be given in base64 instead.
-func (f fields) bytes(name string) (decoded []byte, err error) {
-	switch encoded := f[name+"_base64"]; {
-	case encoded == nil:
-		return bytesOf(f[name])
-	case f[name] != nil:
-		return nil, fmt.Errorf("both %s and %[1]s_base64 are given", name)
-	case json.Unmarshal(encoded, &decoded) != nil:
-		return nil, fmt.Errorf("%s_base64 is not base64", name)
-	}
-	return decoded, nil
-}
+func (f *fields) has(which field) bool { return f[which] != "" && f[which] != "null" }
 
-// jsonEscape matches the escapes of a string; its group is half a surrogate pair.
-var jsonEscape = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f]..)|\\.`)
-
-// bytesOf returns the bytes of a JSON value: the text of a string, nil for null or nothing, otherwise its JSON text.
-func bytesOf(raw json.RawMessage) ([]byte, error) {
-	if raw == nil || string(raw) == "null" {
-		return nil, nil
-	}
-	if raw[0] != '"' {
-		return raw, nil
-	}
-	var text string
-	if err := json.Unmarshal(raw, &text); err != nil {
-		return nil, err
-	}
-	if strings.ContainsRune(text, utf8.RuneError) { // which the decoder may have substituted
-		for _, escape := range jsonEscape.FindAllSubmatch(raw, -1) {
-			if escape[1] != nil {
-				return nil, fmt.Errorf("%s is half a surrogate pair, which UTF-8 cannot hold", escape[1])
+// bytes returns a copy of a field that may be given in base64 instead: the text of a string, nil for null or nothing, and otherwise its JSON.
+func (f *fields) bytes(plain field) ([]byte, error) {
+	text, encoded := f[plain], f[plain+1]
+	switch {
+	case f.has(plain) && f.has(plain+1):
+		return nil, fmt.Errorf("both %s and %[1]s_base64 are given", fieldNames[plain])
+	case f.has(plain + 1):
+		if encoded[0] == '"' {
+			if decoded, err := base64.StdEncoding.DecodeString(jsonscan.Unquote(encoded)); err == nil {
+				return decoded, nil
 			}
 		}
+		return nil, fmt.Errorf("%s_base64 is not base64", fieldNames[plain])
+	case !f.has(plain):
+		return nil, nil
+	case text[0] != '"':
+		return []byte(text), nil
 	}
-	return []byte(text), nil
+	if escape := jsonscan.LoneSurrogate(text); escape != "" {
+		return nil, fmt.Errorf("%s is half a surrogate pair, which UTF-8 cannot hold", escape)
+	}
+	return []byte(jsonscan.Unquote(text)), nil
 }
 
-// parseTimestamp returns the zero time for none.
-func parseTimestamp(raw json.RawMessage) (t time.Time, err error) {
-	text := strings.Trim(string(raw), `"`)
-	if raw == nil {
-		return t, nil
-	}
+func parseTimestamp(raw string) (t time.Time, err error) {
+	text := strings.Trim(raw, `"`)
 	if ms, notNumber := strconv.ParseInt(text, 10, 64); notNumber == nil {
 		t = time.UnixMilli(ms)
 	} else if t, err = units.ParseTime(text, time.Now()); err != nil {
@@ -156,34 +147,38 @@ func parseTimestamp(raw json.RawMessage) (t time.Time, err error) {
 	return t, nil
 }
 
+var errMalformedHeaders = errors.New(`expected a list of {"name": ..., "value": ...}`)
+
 // parseJSONHeaders reads a list of objects, one object of names and values, or kcat's list of alternating names and values.
-func parseJSONHeaders(raw json.RawMessage) (headers []kgo.RecordHeader, err error) {
-	add := func(name string, f fields) error {
-		value, err := f.bytes("value")
-		headers = append(headers, kgo.RecordHeader{Key: name, Value: value})
-		return err
+func parseJSONHeaders(raw string) (headers []kgo.RecordHeader, err error) {
+	if raw[0] != '{' && raw[0] != '[' {
+		return nil, errMalformedHeaders
 	}
-	malformed := errors.New(`expected a list of {"name": ..., "value": ...}`)
-	var items []json.RawMessage
-	switch {
-	case raw == nil:
-	case raw[0] == '{':
-		err = eachMember(raw, func(name string, value json.RawMessage) error { return add(name, fields{"value": value}) })
-	case json.Unmarshal(raw, &items) != nil:
-		return nil, malformed
-	}
-	for ; len(items) > 0 && err == nil; items = items[1:] {
-		var f fields
-		if items[0][0] == '{' {
-			f, err = parseFields(items[0], headerFields)
-		} else if len(items) > 1 && items[0][0] == '"' {
-			f, items = fields{"name": items[0], "value": items[1]}, items[1:]
+	var name string // of kcat's list, while its value is to come
+	for key, item := range jsonscan.Members(raw) {
+		f := fields{nameField: cmp.Or(key, name), valueField: item}
+		switch {
+		case f[nameField] != "":
+			name = ""
+		case item[0] == '{':
+			if f, err = parseFields(item, headerFields); err != nil {
+				return nil, err
+			}
+		default:
+			name = item
+			continue
 		}
-		var name string
-		if err != nil || json.Unmarshal(f["name"], &name) != nil {
-			return nil, cmp.Or(err, malformed)
+		if !strings.HasPrefix(f[nameField], `"`) {
+			return nil, errMalformedHeaders
 		}
-		err = add(name, f)
+		value, err := f.bytes(valueField)
+		if err != nil {
+			return nil, err
+		}
+		headers = append(headers, kgo.RecordHeader{Key: strings.Clone(jsonscan.Unquote(f[nameField])), Value: value})
 	}
-	return headers, err
+	if name != "" {
+		return nil, errMalformedHeaders
+	}
+	return headers, nil
 }

@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"golang.org/x/text/transform"
 
 	"github.com/tidemark-io/tidemark/internal/base/textfile"
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 )
 
 // splitter cuts an input into the pieces that become records. It never waits for input beyond the current piece.
@@ -89,65 +91,97 @@ func (s splitter) read(in *bufio.Reader) ([]byte, error) {
 // jsonValues yields JSON values on any number of lines each, or the elements of arrays of them.
 func (s splitter) jsonValues(yield func(piece, error) bool) {
 	in, err := s.open()
-	lines := &lineCounter{in: in, maxBytes: s.maxBytes, line: 1}
-	values := json.NewDecoder(lines)
-	inArray := false
+	values := &jsonReader{in: in, maxBytes: s.maxBytes, line: 1}
 	for err == nil {
-		if more := values.More(); !more || (!inArray && lines.skipTo(values.InputOffset()) == '[') {
-			if _, err = values.Token(); err == nil {
-				inArray = more
+		var p piece
+		if p, err = values.next(); err == nil && !yield(p, nil) {
+			return
+		}
+	}
+	if err != io.EOF {
+		yield(piece{line: values.line}, err)
+	}
+}
+
+// jsonReader reads values, and those within the arrays among them.
+type jsonReader struct {
+	in       io.Reader
+	maxBytes int
+	ahead    []byte // what was read and not used yet; the pieces keep the memory before it
+	line     int64  // on which that begins
+	err      error  // of the last read
+	// last is the latest token of the array that is open: '[', ',' or afterElement. It is 0 outside of one.
+	last byte
+}
+
+const afterElement = 'e'
+
+var errCutOff = fmt.Errorf("%w: it is cut off", errNoObject)
+
+// next returns io.EOF after the last value.
+func (r *jsonReader) next() (piece, error) {
+	for {
+		r.take(len(r.ahead) - len(jsonscan.SkipSpace(r.ahead)))
+		if len(r.ahead) == 0 {
+			if err := r.fill(r.last != 0); err != nil {
+				return piece{}, err
 			}
 			continue
 		}
-		start := values.InputOffset()
-		var value json.RawMessage
-		if err = values.Decode(&value); err == nil {
-			lines.skipTo(start)
-			if !yield(piece{value, lines.line}, nil) {
-				return
-			}
+		switch first := r.ahead[0]; {
+		case first == '[' && r.last == 0, first == ',' && r.last == afterElement:
+			r.last = first
+		case first == ']' && (r.last == '[' || r.last == afterElement):
+			r.last = 0
+		case r.last == afterElement:
+			return piece{}, fmt.Errorf("%w: expected a comma after an element of the array", errNoObject)
+		default:
+			return r.value()
 		}
-	}
-	lines.skipTo(values.InputOffset())
-	if _, syntax := errors.AsType[*json.SyntaxError](err); syntax {
-		err = fmt.Errorf("%w: %v", errNoObject, err)
-	} else if err == io.ErrUnexpectedEOF || (err == io.EOF && inArray) {
-		err = fmt.Errorf("%w: it is cut off", errNoObject)
-	}
-	if err != io.EOF {
-		yield(piece{line: lines.line}, err)
+		r.take(1)
 	}
 }
 
-// lineCounter knows the line of a decoder that reads ahead, and bounds how far it does.
-type lineCounter struct {
-	in           io.Reader
-	maxBytes     int
-	ahead        []byte // read from offset on
-	offset, line int64
-	err          error // sticks, since a decoder's More drops it
+func (r *jsonReader) value() (piece, error) {
+	checker := jsonscan.Checker{MaxDepth: maxJSONDepth}
+	end, invalid := checker.Check(jsonscan.View(r.ahead))
+	for errors.Is(invalid, jsonscan.ErrIncomplete) {
+		if err := r.fill(true); err != nil {
+			return piece{}, err
+		}
+		end, invalid = checker.Check(jsonscan.View(r.ahead))
+	}
+	if invalid != nil { // the library says what is wrong
+		return piece{}, fmt.Errorf("%w: %v", errNoObject, json.Unmarshal(r.ahead[:end+1], new(json.RawMessage)))
+	}
+	if r.last != 0 {
+		r.last = afterElement
+	}
+	p := piece{data: r.ahead[:end:end], line: r.line}
+	r.take(end)
+	return p, nil
 }
 
-// Read implements [io.Reader].
-func (l *lineCounter) Read(p []byte) (n int, _ error) {
-	if len(l.ahead) > 2*jsonGrowth*l.maxBytes {
-		l.err = errTooLarge(l.maxBytes)
-	}
-	if l.err == nil {
-		n, l.err = l.in.Read(p)
-		l.ahead = append(l.ahead, p[:n]...)
-	}
-	return n, l.err
+func (r *jsonReader) take(n int) {
+	r.line += int64(bytes.Count(r.ahead[:n], []byte("\n")))
+	r.ahead = r.ahead[n:]
 }
 
-// skipTo moves to the first value at or after an offset and returns its first byte, or 0 if that was not read yet.
-func (l *lineCounter) skipTo(offset int64) byte {
-	rest := bytes.TrimLeft(l.ahead[max(offset-l.offset, 0):], ", \t\r\n")
-	passed := l.ahead[:len(l.ahead)-len(rest)]
-	l.line += int64(bytes.Count(passed, []byte("\n")))
-	l.ahead, l.offset = rest, l.offset+int64(len(passed))
-	if len(rest) == 0 {
-		return 0
+// fill reads once. isNeeded means that the input must not end here.
+func (r *jsonReader) fill(isNeeded bool) error {
+	const leastBytes, stepBytes = 4 << 10, 64 << 10
+	switch {
+	case r.err == io.EOF && isNeeded:
+		return errCutOff
+	case r.err != nil:
+		return r.err
+	case len(r.ahead) > 2*jsonGrowth*r.maxBytes:
+		return errTooLarge(r.maxBytes)
+	case cap(r.ahead)-len(r.ahead) < leastBytes:
+		r.ahead = slices.Grow(r.ahead, stepBytes)
 	}
-	return rest[0]
+	var n int
+	n, r.err = r.in.Read(r.ahead[len(r.ahead):cap(r.ahead)])
+	r.ahead = r.ahead[:len(r.ahead)+n]
+	return nil
 }

@@ -18,6 +18,9 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 	if err != nil {
 		return err
 	}
+	if f.in.pipe == nil { // which alone may resume
+		f.hasNotedCleared = false
+	}
 	styles := make([]arrowtext.Style, target.NumFields())
 	for i := range styles {
 		styles[i] = f.opts.Style
@@ -130,7 +133,7 @@ func (f *textFile) clearLacking(row []arrowtext.Value, positions []int, values [
 			return fmt.Errorf("line %d lacks %q, and the default of that column is not applied; give its value, or null", line, changes.names[at])
 		}
 		row[at] = arrowtext.Value{}
-		if !f.hasNotedCleared && !f.in.isChecking && changes.overwrites(row, at) {
+		if !f.hasNotedCleared && changes.overwrites(row, at) {
 			f.hasNotedCleared = true
 			f.opts.Note(fmt.Sprintf("line %d lacks %q, which other lines have, so its row gets null there; --patch keeps the stored value", line, changes.names[at]))
 		}

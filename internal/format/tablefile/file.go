@@ -98,7 +98,9 @@ func OpenPath(ctx context.Context, path Path, opts Options) (*File, error) {
 func open(in *input, err error, opts Options) (*File, error) {
 	name, note := in.name, opts.Note
 	opts.Note = func(text string) {
-		if note != nil && !in.isChecking {
+		if in.isChecking {
+			in.checked.notes = append(in.checked.notes, text)
+		} else if note != nil {
 			note(name + ": " + text)
 		}
 	}
@@ -208,6 +210,12 @@ func (f *File) Present(rows arrow.RecordBatch) arrow.RecordBatch {
 // returns. Columns that the file lacks are null. At a bad row, exactly the rows before it have been emitted. Call it once,
 // and again only while the file is Resumable.
 func (f *File) Read(target *arrow.Schema, emit func(arrow.RecordBatch) error) error {
+	if kept := f.in.checked; kept != nil && !f.in.isChecking {
+		f.in.checked = nil
+		if kept.target.Equal(target) {
+			return f.replay(kept, emit)
+		}
+	}
 	if err := f.check(target); err != nil {
 		return fmt.Errorf("%s: %w", f.in.name, err)
 	}
@@ -228,23 +236,6 @@ func (f *File) Read(target *arrow.Schema, emit func(arrow.RecordBatch) error) er
 		return emitErr
 	}
 	return fmt.Errorf("%s: %w", f.in.name, err)
-}
-
-// Check is [File.Read] without notes, and may come before that. It does nothing for a pipe that can be read only once.
-func (f *File) Check(target *arrow.Schema, emit func(arrow.RecordBatch) error) error {
-	if f.in.pipe != nil {
-		return nil
-	}
-	f.in.isChecking = true
-	defer func() { f.in.isChecking = false }()
-	if err := f.Read(target, emit); err != nil {
-		return err
-	}
-	defer func() { _ = f.in.file.release() }()                                       // it was only read
-	if typed, isTyped := f.reader.(*typedFile); isTyped && typed.format == "arrow" { // whose reader cannot go back
-		return typed.guard(typed.open)
-	}
-	return nil
 }
 
 // Omitted tells, while Read emits a batch, which of its values were neither given nor needed: for some columns, a flag for each

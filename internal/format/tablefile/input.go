@@ -36,8 +36,9 @@ type input struct {
 	added      []addedColumn
 	changes    *changeRules // during the final pass
 	cleanup    []func() error
-	held       *heldRow // see File.Resumable
-	isChecking bool     // see File.Check
+	held       *heldRow     // see File.Resumable
+	isChecking bool         // see File.Check
+	checked    *checkedRows // what that is keeping or has kept, or nil
 }
 
 type readerFunc func([]byte) (int, error)

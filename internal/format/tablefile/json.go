@@ -8,8 +8,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 )
 
 // jsonRows reads objects that follow each other or are the elements of an array, on one line each or on several.
@@ -17,6 +19,7 @@ type jsonRows struct {
 	*textBuffer
 	nulls   []string
 	absent  arrowtext.Value // of a key that an object lacks
+	checker jsonscan.Checker
 	inArray bool
 	keys    []string
 	index   map[string]int
@@ -30,15 +33,15 @@ func (r *jsonRows) next() ([]arrowtext.Value, int64, error) {
 		return nil, r.line, err
 	}
 	line := r.line
-	object, err := r.object()
-	if err != nil {
+	if err := r.readObject(); err != nil {
 		return nil, line, err
 	}
 	for i := range r.values {
 		r.values[i] = r.absent
 	}
 	i := -1
-	for key, v := range object.Members {
+	for _, member := range r.checker.Members {
+		key, v := jsonscan.Unquote(member.Key), arrowtext.JSONValue(member.Value)
 		i++
 		if i >= len(r.keys) || r.keys[i] != key { // most rows have the keys of the first, in order
 			var known bool
@@ -65,6 +68,10 @@ func (r *jsonRows) next() ([]arrowtext.Value, int64, error) {
 
 // seekObject skips what stands between objects.
 func (r *jsonRows) seekObject() error {
+	if strings.HasPrefix(r.data, "\n{") { // as after nearly every row
+		r.data, r.line = r.data[1:], r.line+1
+		return nil
+	}
 	for {
 		rest := strings.TrimLeft(r.data, " \t\r\n,"+byteOrderMark)
 		if rest == "" && !r.eof {
@@ -90,68 +97,44 @@ func (r *jsonRows) seekObject() error {
 	}
 }
 
-// objectEnd returns the length of the object at the start of data, or of a prefix that is already invalid; 0 if it needs more.
-func objectEnd(data string) int {
-	depth, quoted, last := 0, false, byte(':')
-	for i := 0; i < len(data); i++ {
-		switch c := data[i]; {
-		case quoted:
-			if c == '\n' {
-				return i + 1
-			}
-			quoted = c != '"'
-			if c == '\\' {
-				i++
-			}
-		case c == '{' && last != ':' && last != ',' && last != '[': // the next row, after one that was cut off
-			return i + 1
-		case c == '{':
-			depth, last = depth+1, c
-		case c == '}':
-			depth--
-			last = c
-			if depth == 0 {
-				return i + 1
-			}
-		case c > ' ':
-			quoted, last = c == '"', c
-		}
-	}
-	return 0
-}
-
 // stringOrNonFinite finds the NaN and Infinity that Python writes, and the strings within which they mean nothing.
 var stringOrNonFinite = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN|-?Infinity`)
 
-func (r *jsonRows) object() (arrowtext.Value, error) {
-	line, end := r.line, objectEnd(r.data)
-	for ; end == 0 && !r.eof; end = objectEnd(r.data) {
+// readObject leaves the members of the next object in r.checker.
+func (r *jsonRows) readObject() error {
+	line := r.line
+	end, invalid := r.checker.Check(r.data)
+	for errors.Is(invalid, jsonscan.ErrIncomplete) && !r.eof {
 		if err := r.fill(); err != nil {
-			return arrowtext.Value{}, err
+			return err
 		}
+		end, invalid = r.checker.Check(r.data)
 	}
-	if end == 0 {
-		end = len(r.data)
+	if invalid != nil {
+		_, wrongBytes := utf8.DecodeRuneInString(r.data[end:])
+		end += wrongBytes
 	}
 	text, err := r.take(end)
 	if err != nil {
-		return arrowtext.Value{}, err
+		return err
 	}
-	v, err := arrowtext.ParseJSON(text)
-	if err != nil {
-		v, err = arrowtext.ParseJSON(stringOrNonFinite.ReplaceAllStringFunc(text, func(s string) string {
+	if r.checker.HasNonFinite && invalid == nil {
+		_, invalid = r.checker.Check(stringOrNonFinite.ReplaceAllStringFunc(text, func(s string) string {
 			if s[0] == '"' {
 				return s
 			}
 			return `"` + s + `"`
 		}))
 	}
-	var syntax *json.SyntaxError
 	switch {
-	case err == nil:
-		return v, nil
-	case errors.As(json.Unmarshal([]byte(text), new(json.RawMessage)), &syntax):
-		return v, fmt.Errorf("line %d: invalid JSON at byte %d of the object: %w", line, syntax.Offset, syntax)
+	case invalid == nil:
+		return nil
+	case errors.Is(invalid, jsonscan.ErrTooDeep):
+		invalid = arrowtext.ErrTooDeep
+	default:
+		if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(text), new(json.RawMessage))); ok {
+			invalid = fmt.Errorf("invalid JSON at byte %d of the object: %w", syntax.Offset, syntax)
+		}
 	}
-	return v, fmt.Errorf("line %d: %w", line, err)
+	return fmt.Errorf("line %d: %w", line, invalid)
 }

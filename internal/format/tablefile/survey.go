@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 )
 
 var errEmpty = errors.New("the input is empty")
@@ -66,6 +67,7 @@ func (f *textFile) rows(final bool) (rowSource, error) {
 	text, err := f.in.text(f.opts.Encoding, final)
 	if f.layout == nil {
 		rows := &jsonRows{textBuffer: text, nulls: f.opts.Nulls, index: map[string]int{}}
+		rows.checker = jsonscan.Checker{MaxDepth: arrowtext.MaxDepth, AllowsNonFinite: true, KeepsMembers: true}
 		if final {
 			rows.absent.Kind = arrowtext.Omitted
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/tidwall/gjson"
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 )
 
 // Kind is what the source of a value says about its type.
@@ -30,44 +30,28 @@ type Value struct {
 
 // ParseJSON checks the syntax, encoding and depth of a JSON text and returns its value.
 func ParseJSON(text string) (Value, error) {
-	switch {
-	case tooDeep(text):
-		return Value{}, fmt.Errorf("JSON nests more than %d deep", MaxDepth)
-	case !gjson.Valid(text) || !utf8.ValidString(text):
-		return Value{}, errors.New("invalid JSON")
+	checker := jsonscan.Checker{MaxDepth: MaxDepth}
+	switch err := checker.CheckWhole(text); {
+	case errors.Is(err, jsonscan.ErrTooDeep):
+		return Value{}, ErrTooDeep
+	case err != nil || !utf8.ValidString(text):
+		return Value{}, jsonscan.ErrInvalid
 	}
-	return valueOf(gjson.Parse(strings.TrimSpace(text))), nil
+	return JSONValue(strings.TrimSpace(text)), nil
 }
 
-func tooDeep(text string) bool {
-	if strings.Count(text, "{")+strings.Count(text, "[") <= MaxDepth {
-		return false
-	}
-	depth, quoted := 0, false
-	for i := 0; i < len(text) && depth <= MaxDepth; i++ {
-		switch c := text[i]; {
-		case c == '\\':
-			i++
-		case c == '"':
-			quoted = !quoted
-		case quoted:
-		case c == '{' || c == '[':
-			depth++
-		case c == '}' || c == ']':
-			depth--
-		}
-	}
-	return depth > MaxDepth
-}
+// ErrTooDeep refuses JSON with more than [MaxDepth] levels.
+var ErrTooDeep = fmt.Errorf("JSON nests more than %d deep", MaxDepth)
 
-func valueOf(r gjson.Result) Value {
-	switch r.Type {
-	case gjson.Null:
+// JSONValue returns the value of valid JSON without space around it.
+func JSONValue(text string) Value {
+	switch text[0] {
+	case 'n':
 		return Value{}
-	case gjson.String:
-		return Value{r.Str, String}
+	case '"':
+		return Value{jsonscan.Unquote(text), String}
 	}
-	return Value{r.Raw, JSON}
+	return Value{text, JSON}
 }
 
 // IsObject reports whether v is a JSON object.
@@ -77,7 +61,14 @@ func (v Value) isArray() bool { return v.Kind == JSON && v.Text[0] == '[' }
 
 // Members iterates over the members of an object, or over the elements of an array with empty keys.
 func (v Value) Members(yield func(string, Value) bool) {
-	gjson.Parse(v.Text).ForEach(func(key, value gjson.Result) bool { return yield(key.Str, valueOf(value)) })
+	for key, value := range jsonscan.Members(v.Text) {
+		if key != "" {
+			key = jsonscan.Unquote(key)
+		}
+		if !yield(key, JSONValue(value)) {
+			return
+		}
+	}
 }
 
 // DateOrder says how to read 03/04/2026.

@@ -9,15 +9,13 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf16"
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/tidwall/gjson"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 )
 
@@ -222,14 +220,7 @@ func (in *jsonInput) peek() byte {
 
 // skipString moves past a string and reports whether it has escapes.
 func (in *jsonInput) skipString() (escaped bool) {
-	text, at := in.text, in.at+1
-	for ; text[at] != '"'; at++ {
-		if text[at] == '\\' {
-			escaped = true
-			at++
-		}
-	}
-	in.at = at + 1
+	in.at, escaped = jsonscan.StringEnd(in.text, in.at)
 	return escaped
 }
 
@@ -241,7 +232,7 @@ func (in *jsonInput) value() arrowtext.Value {
 	case '"':
 		in.escaped = in.skipString()
 		if in.escaped {
-			return arrowtext.Value{Text: gjson.Parse(text[start:in.at]).Str, Kind: arrowtext.String}
+			return arrowtext.Value{Text: jsonscan.Unquote(text[start:in.at]), Kind: arrowtext.String}
 		}
 		return arrowtext.Value{Text: text[start+1 : in.at-1], Kind: arrowtext.String}
 	case 'n':
@@ -271,32 +262,7 @@ func (in *jsonInput) closes() bool {
 	return true
 }
 
-// hasLoneSurrogate reports whether JSON text has an escape for half a character, which no string can hold.
-func hasLoneSurrogate(text string) bool {
-	const escapeLength = len(`\ud800`)
-	unit := func(s string) rune {
-		if len(s) < escapeLength || s[:2] != `\u` {
-			return 0
-		}
-		value, _ := strconv.ParseUint(s[2:escapeLength], 16, 16)
-		return rune(value)
-	}
-	for {
-		at := strings.IndexByte(text, '\\')
-		if at < 0 {
-			return false
-		}
-		first := unit(text[at:])
-		switch {
-		case !utf16.IsSurrogate(first):
-			text = text[at+2:]
-		case utf16.DecodeRune(first, unit(text[at+escapeLength:])) == unicode.ReplacementChar:
-			return true
-		default:
-			text = text[at+2*escapeLength:]
-		}
-	}
-}
+func hasLoneSurrogate(text string) bool { return jsonscan.LoneSurrogate(text) != "" }
 
 // read adds the next value.
 func (n *jsonNode) read(in *jsonInput) error {
