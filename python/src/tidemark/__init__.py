@@ -1,5 +1,7 @@
 """Tidemark's tables for pyarrow, DuckDB, Polars and pandas. Start with `connect`."""
 
+from typing import TYPE_CHECKING, Any
+
 from ._capture import Capture, CaptureCheck, CapturedTable, Captures, Verification
 from ._database import Database, connect
 from ._errors import (
@@ -23,9 +25,11 @@ from ._errors import (
 from ._follow import Follower
 from ._rebuild import Rebuild, RebuildCheck
 from ._scan import Scan
-from ._table import Table
 from ._views import View, ViewPlan, Views, ViewVerification
 from ._warnings import ResultWarning
+
+if TYPE_CHECKING:
+    from ._table import Table
 
 __version__ = "0.11.0"
 
@@ -64,3 +68,12 @@ __all__ = [
     "Views",
     "connect",
 ]
+
+
+def __getattr__(name: str) -> Any:
+    """Table is imported late, since its base class makes pyarrow import pandas."""
+    if name != "Table":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    from ._table import Table
+
+    return Table

@@ -6,9 +6,9 @@ from decimal import Decimal
 from typing import Any
 
 import pyarrow as pa
-import pyarrow.compute as pc
 
 from ._errors import InvalidError
+from ._lazy import pc
 from ._optional import is_instance
 
 

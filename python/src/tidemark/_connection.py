@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 import pyarrow as pa
 from pyarrow import flight
 
-from ._errors import Error, UnavailableError, translated
+from ._errors import Error, OutdatedError, UnavailableError, translated
 from ._warnings import warn_of
 from ._watchdog import Reader, Watchdog, WatchedReader
 
@@ -120,6 +120,12 @@ class Description:
         if table_id not in ids:
             return None
         return [predecessor.get("renamed", {}) for predecessor in self.predecessors[ids.index(table_id) :]]
+
+
+def refuse_outdated(table: Description) -> None:
+    for each in table.read_warnings:
+        if "refusal" in each:
+            raise OutdatedError(each["refusal"])
 
 
 class Backoff:

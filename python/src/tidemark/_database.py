@@ -2,6 +2,7 @@
 
 import base64
 import os
+import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -17,28 +18,28 @@ from pyarrow import flight
 from . import _rebuild
 from ._capture import Captures
 from ._columns import convert, from_values, without_float16
-from ._connection import Connection, Description, Document, command, encode_schema
+from ._connection import Connection, Description, Document, command, encode_schema, refuse_outdated
 from ._draft import check_first_rows, checked
 from ._errors import AbortedError, AlreadyExistsError, InvalidError, NotFoundError, UnavailableError
 from ._follow import Follower
 from ._frames import check_defaults, gather, to_reader
-from ._lake import Lakes
+from ._optional import is_instance
 from ._options import check_options, encode_create_options, encode_options
-from ._plainviews import PlainViews, views_of
 from ._progress import Progress, is_interactive
 from ._rebuild import Rebuild, RebuildCheck
 from ._scan import Source, names_of
-from ._sql import Engine
-from ._sqltables import Tables
-from ._sqlwarnings import refuse_outdated
-from ._sqlwrite import store
-from ._table import Table
 from ._views import Views
 from ._warnings import warn
 from ._write import Writer, WriterPool
 
+# The modules for tables and SQL are imported when they are first used. They would triple the time to import the package.
 if TYPE_CHECKING:
     import duckdb
+
+    from ._plainviews import PlainViews
+    from ._sql import Engine
+    from ._sqltables import Tables
+    from ._table import Table
 
 _CONNECT_SECONDS = 20.0
 _ALTER_SECONDS = 3600.0  # a finer time unit takes a scan of the table
@@ -113,16 +114,27 @@ class Database:
     def __init__(self, connection: Connection, progress: bool) -> None:
         self._connection = connection
         self._progress = progress
-        self._engine = Engine(
-            self._sql_tables,
-            self._plain_views,
-            self._find_tables,
-            self._open,
-            self._translated_views,
-            Lakes(connection),
-            store=partial(store, connection),
-        )
         self._writers = WriterPool(connection)
+        self._started_engine: Engine | None = None
+        self._engine_lock = threading.Lock()
+
+    @property
+    def _engine(self) -> "Engine":
+        from ._lake import Lakes
+        from ._sql import Engine
+        from ._sqlwrite import store
+
+        with self._engine_lock:
+            self._started_engine = self._started_engine or Engine(
+                self._sql_tables,
+                self._plain_views,
+                self._find_tables,
+                self._open,
+                self._translated_views,
+                Lakes(self._connection),
+                store=partial(store, self._connection),
+            )
+            return self._started_engine
 
     def close(self) -> None:
         """Releases the connections, each once the reads and followers on it have ended."""
@@ -148,12 +160,14 @@ class Database:
         changes: bool = False,
         start: int | datetime | None = None,
         end: int | datetime | None = None,
-    ) -> Table:
+    ) -> "Table":
         """Returns a table for DuckDB, Polars, pandas or pyarrow, without reading rows.
 
         changes selects the changelog of a primary-key table. start and the exclusive end are offsets in each bucket,
         or times at which rows were stored.
         """
+        from ._table import Table
+
         selection: Document = {"changes": True} if changes else {}
         selection |= _bound(start, "offset", "timestamp") | _bound(end, "to", "to_timestamp")
         description = self._describe(name)
@@ -270,14 +284,18 @@ class Database:
         hidden = {*listed.get("source_dropped", ()), *listed.get("internal", ())}
         return [name.removeprefix("default.") for name in listed["names"] if name not in hidden]
 
-    def _plain_views(self, names: set[str] | None) -> PlainViews:
+    def _plain_views(self, names: set[str] | None) -> "PlainViews":
         """Returns those with some names in lower case and without a database, and the views that they read. None asks for all."""
+        from ._plainviews import views_of
+
         if names is not None and not names:
             return {}
         return views_of(self._connection.action("list_plain_views", names=names and sorted(names))["views"])
 
-    def _translated_views(self, views: PlainViews, describe: Callable[[str], Description]) -> PlainViews:
+    def _translated_views(self, views: "PlainViews", describe: Callable[[str], Description]) -> "PlainViews":
         """Has a SQL worker of the server translate some plain views. Their sources must still have the types that describe gives."""
+        from ._plainviews import views_of
+
         schemas = {source: describe(source).schema for view in views.values() for source in view.sources if source not in views}
         try:
             current = views_of(self._connection.action("translate_plain_views", names=list(views))["views"])
@@ -293,7 +311,10 @@ class Database:
                 raise AbortedError(f"the columns of {source} changed while the statement began; run it again")
         return {name: current[name] for name in views}
 
-    def _find_tables(self, names: set[str], check: list[str], small_rows: int | None = None) -> Tables:
+    def _find_tables(self, names: set[str], check: list[str], small_rows: int | None = None) -> "Tables":
+        from ._plainviews import views_of
+        from ._sqltables import Tables
+
         found = self._connection.brief_action("find_tables", quiet=True, names=sorted(names), check=check, small_rows=small_rows)
         described = {table["name"].removeprefix("default."): table for table in found.get("described", ())}
         views = views_of(found.get("plain_views", ()))
@@ -315,7 +336,7 @@ class Database:
         """Drops a database that has no tables."""
         self._connection.action_once("drop_database", name=name)
 
-    def create_table(self, name: str, schema: Any, **options: Any) -> Table:
+    def create_table(self, name: str, schema: Any, **options: Any) -> "Table":
         """Creates a table, and its database if needed. schema is anything that pyarrow.schema() takes."""
         encoded = encode_schema(pa.schema(schema))
         self._connection.action_once("create_table", name=name, schema=encoded, options=encode_create_options(options))
@@ -330,7 +351,7 @@ class Database:
         rename: Mapping[str, str] | None = None,
         drop: Sequence[str] | str = (),
         **options: Any,
-    ) -> Table:
+    ) -> "Table":
         """Changes columns and options. add and widen are schemas; rename maps old names to new ones."""
         body = encode_options(options)
         for field, schema in (("add", add), ("widen", widen)):
@@ -378,7 +399,7 @@ class Database:
         """Creates and manages views, which are tables that the server keeps equal to the results of queries."""
         return Views(self._connection)
 
-    def rename_table(self, name: str, to: str) -> Table:
+    def rename_table(self, name: str, to: str) -> "Table":
         """Gives a table another name. Its ingestions stay with it, and ACLs with the name."""
         self._connection.action_once("rename_table", name=name, to=to)
         return self.table(to)
@@ -468,7 +489,8 @@ def _key_reader(table: Description, keys: Any) -> pa.RecordBatchReader:
     """Returns keys as the first columns of the primary key."""
     is_records = isinstance(keys, list) and bool(keys) and isinstance(keys[0], Mapping)
     is_frame = isinstance(keys, Mapping) or (hasattr(keys, "__arrow_c_stream__") and hasattr(keys, "columns"))
-    if is_records or is_frame or isinstance(keys, Table | pa.RecordBatchReader):
+    is_table = is_instance(keys, f"{__package__}._table", "Table")
+    if is_records or is_frame or is_table or isinstance(keys, pa.RecordBatchReader):
         reader, _ = to_reader(keys, table.schema, lambda column: True, index=True)
         needed = [*table.primary_key, table.options.get("version_column")]
         names = [name for name in reader.schema.names if name in needed]

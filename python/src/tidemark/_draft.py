@@ -1,6 +1,5 @@
 """Checks rows before any is stored, and before their table is created. A drop after a refusal could take the rows of another writer."""
 
-import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -31,6 +30,8 @@ def checked(
             _check_values(connection, table, rows.to_reader())
         yield rows.to_reader()
     elif any(is_instance(data, module, kind) for module, kind in _FILE_READERS.items()):
+        import tempfile  # which is slow to import
+
         with tempfile.SpooledTemporaryFile(_HELD_BYTES) as file:
             with pa.ipc.new_stream(file, reader.schema) as copy:
                 for batch in reader:

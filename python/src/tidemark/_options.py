@@ -1,7 +1,6 @@
 """Table options as Python callers give them."""
 
 from datetime import timedelta
-from difflib import get_close_matches
 from typing import Any
 
 from ._connection import Description, Document
@@ -34,6 +33,8 @@ def encode_create_options(options: dict[str, Any]) -> Document:
     encoded = encode_options(options)
     for key in encoded:
         if key not in _CREATE_OPTIONS:
+            from difflib import get_close_matches  # only a mistake pays for its import
+
             close = get_close_matches(key, _CREATE_OPTIONS, n=1)
             advice = f"did you mean {close[0]}?" if close else f"there are {', '.join(sorted(_CREATE_OPTIONS))}"
             raise InvalidError(f"unknown option {key!r}; {advice}")

@@ -6,10 +6,10 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
-import pyarrow.compute as pc
 
 from ._columns import from_values
 from ._errors import InvalidError
+from ._lazy import pc
 
 if TYPE_CHECKING:
     import pandas as pd

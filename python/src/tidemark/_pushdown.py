@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from decimal import Decimal
 
 import pyarrow as pa
-import pyarrow.compute as pc
 
 from ._errors import InvalidError
 from ._expression import Call, Column, Literal, Node, columns_of, decode, operands
+from ._lazy import pc
 
 _MAX_BYTES = 200_000  # below the server's limit
 _COMPARISONS = {
@@ -40,7 +40,7 @@ class Pushdown:
     """The columns that the filter reads; None if they are unknown."""
 
 
-def translate(expression: pc.Expression) -> Pushdown:
+def translate(expression: "pc.Expression") -> Pushdown:
     root = decode(expression)
     if root is None:
         return Pushdown(None, False, None)

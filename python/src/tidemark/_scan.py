@@ -9,12 +9,12 @@ from itertools import islice
 from typing import Any
 
 import pyarrow as pa
-import pyarrow.compute as pc
 from pyarrow import flight
 
 from ._columns import is_exact_cast
 from ._connection import Connection, Document, command, encode
 from ._errors import AbortedError, InvalidError, UnavailableError, translated
+from ._lazy import pc
 from ._progress import Progress
 from ._pushdown import Pushdown, both, translate
 from ._warnings import warn_of
@@ -42,7 +42,7 @@ class Source:
     progress: bool
     keyed: bool
     described: pa.Schema  # the table's own columns when the source was made
-    local: pc.Expression | None = None  # a further filter, which the server cannot evaluate
+    local: "pc.Expression | None" = None  # a further filter, which the server cannot evaluate
     unselected: tuple[str, ...] = ()  # the columns that only that filter may still read
     widened: frozenset[str] = frozenset()  # stored in narrower types, to which the server would round a filter's values
     quiet: bool = False  # its reads neither warn nor refuse an outdated table, since their statement does
@@ -69,7 +69,7 @@ class Scan:
         self,
         source: Source,
         columns: Sequence[str] | None = None,
-        filter: pc.Expression | None = None,
+        filter: "pc.Expression | None" = None,
         limit: int | None = None,
     ) -> None:
         if source.local is not None:
@@ -121,7 +121,7 @@ class Scan:
         except InvalidError:  # such as a comparison of types that only pyarrow has
             return self._request(self._source.where, self._filter)
 
-    def _request(self, where: str | None, local: pc.Expression | None) -> "_Plan":
+    def _request(self, where: str | None, local: "pc.Expression | None") -> "_Plan":
         source = self._source
         available = [*source.schema.names, *source.unselected]
         wanted = set(self.projected_schema.names)
@@ -222,10 +222,10 @@ class PositionScan(Scan):
 class _Plan:
     endpoints: list[flight.FlightEndpoint]
     rows: int
-    local: pc.Expression | None  # the filter that the client applies
+    local: "pc.Expression | None"  # the filter that the client applies
 
 
-def _filter(batch: pa.RecordBatch, expression: pc.Expression) -> pa.RecordBatch:
+def _filter(batch: pa.RecordBatch, expression: "pc.Expression") -> pa.RecordBatch:
     kept = pa.Table.from_batches([batch]).filter(expression).combine_chunks().to_batches()
     return kept[0] if kept else batch.slice(0, 0)
 

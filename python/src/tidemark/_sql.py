@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
-from ._connection import Description, Document
+from ._connection import Description, Document, refuse_outdated
 from ._constants import check_constants
 from ._errors import AbortedError, Error, InvalidError
 from ._lake import Lakes
@@ -35,7 +35,7 @@ from ._sqltables import Tables, full_name, plain_names
 from ._sqltarget import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, DELETE, VIEW_COMMANDS, Target, resolve, target_of
 from ._sqltypes import cut_nanoseconds, is_duckdb_1
 from ._sqlview import changed_settings, standalone_query, with_column_names
-from ._sqlwarnings import TextOrder, ordered_names, reads, refuse_outdated, server_warnings
+from ._sqlwarnings import TextOrder, ordered_names, reads, server_warnings
 from ._sqlwrite import Write
 from ._statement import Statement, split
 from ._table import Table

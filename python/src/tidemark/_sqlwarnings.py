@@ -9,7 +9,6 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ._connection import Description
-from ._errors import OutdatedError
 from ._node import Node
 from ._pushdown import quote_name
 from ._statement import Statement
@@ -48,12 +47,6 @@ def server_warnings(statements: list[Statement], table: Description) -> Iterator
     for each in table.read_warnings:
         if "column" not in each or any(may_read(statement, each["column"]) for statement in statements):
             yield each["message"]
-
-
-def refuse_outdated(table: Description) -> None:
-    for each in table.read_warnings:
-        if "refusal" in each:
-            raise OutdatedError(each["refusal"])
 
 
 def may_read(statement: Statement, column: str) -> bool:
