@@ -44,7 +44,7 @@ func (b Batch) Records(l Limits) *RecordReader {
 func (r *RecordReader) Reset(b Batch, l Limits) {
 	r.base, r.baseTS, r.maxTS = b.BaseOffset(), b.BaseTimestamp(), b.MaxTimestamp()
 	r.lat = b.Attributes().LogAppendTime()
-	r.record = Record{Headers: r.record.Headers[:0]}
+	r.record.Key, r.record.Value, r.record.Headers = nil, nil, r.record.Headers[:0]
 	r.records.reset(b, l)
 }
 
@@ -52,10 +52,54 @@ func (r *RecordReader) Reset(b Batch, l Limits) {
 // for good; [RecordReader.Err] tells which. The end is an error when the header counts more or fewer records than there
 // are.
 func (r *RecordReader) Next() bool {
-	if !r.records.next() {
+	s := &r.records
+	if s.src == nil && !s.done {
+		if s.index == s.count && len(s.win) == 0 {
+			return false
+		}
+		if s.index < s.count && r.nextPlain() {
+			return true
+		}
+	}
+	if !s.next() {
 		return false
 	}
 	r.fill()
+	return true
+}
+
+// nextPlain is Next for an uncompressed record without headers whose numbers take one or two bytes each, as most do. For any other
+// record, or a malformed one, it reports false and changes nothing.
+func (r *RecordReader) nextPlain() bool {
+	s := &r.records
+	size, at := varintAt(s.win, 0)
+	if size < 0 || at+size > len(s.win) {
+		return false
+	}
+	end := at + size
+	record := s.win[:end]
+	timestampDelta, at := varintAt(record, at+1) // after the attributes
+	offsetDelta, at := varintAt(record, at)
+	keySize, keyAt := varintAt(record, at)
+	valueSize, valueAt := varintAt(record, keyAt+max(keySize, 0))
+	if valueAt+max(valueSize, 0) != end-1 || record[end-1] != 0 { // the number of headers
+		return false
+	}
+	out := &r.record
+	out.Offset = r.base + int64(offsetDelta)
+	out.Timestamp = r.baseTS + int64(timestampDelta)
+	if r.lat {
+		out.Timestamp = r.maxTS
+	}
+	out.Key, out.Value, out.Headers = nil, nil, out.Headers[:0]
+	if keySize >= 0 {
+		out.Key = record[keyAt : keyAt+keySize : keyAt+keySize]
+	}
+	if valueSize >= 0 {
+		out.Value = record[valueAt : end-1 : end-1]
+	}
+	s.win = s.win[end:]
+	s.index++
 	return true
 }
 
@@ -128,7 +172,8 @@ type recordScanner struct {
 
 func (s *recordScanner) reset(b Batch, l Limits) {
 	s.close()
-	*s = recordScanner{base: b.BaseOffset(), count: b.Count(), limits: l}
+	s.base, s.index, s.count, s.limits = b.BaseOffset(), 0, b.Count(), l
+	s.done, s.err, s.fault, s.skipKeys = false, nil, nil, false // each record sets the other fields
 	codec := b.Attributes().Codec()
 	if codec == None || len(b) == HeaderSize {
 		s.win = b.Payload()

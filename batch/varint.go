@@ -24,6 +24,23 @@ func varint32(b []byte) (v int32, n int) {
 	return varint32Slow(b)
 }
 
+// varintAt decodes a varint of one or two bytes at an index, and returns the index after it. If there is none, or no byte follows
+// its first, that index lies beyond b. It is small enough to be inlined.
+func varintAt(b []byte, at int) (v, next int) {
+	if at+1 >= len(b) {
+		return 0, len(b) + 1
+	}
+	u := int(b[at])
+	if u >= 0x80 {
+		at++
+		if b[at] >= 0x80 {
+			return 0, len(b) + 1
+		}
+		u += int(b[at])<<7 - 0x80
+	}
+	return u>>1 ^ -(u & 1), at + 1
+}
+
 func varint32Slow(b []byte) (int32, int) {
 	var u uint32
 	for i, c := range b {

@@ -29,7 +29,7 @@ as_figures() {
 
 published=(
 	keys planes views large fluss sql load statements dashboard tpch topics flusher ingest replicas failover starts distant capture coldreads restore
-	network coordinator zones sustained keyed
+	network coordinator zones sustained keyed libraries
 )
 
 run_topics() { program ./bench -parts=throughput,endtoend -servers=tidemark,kafka,kafka-flush -phase=2s -sustain=6s -warm=50s; }
@@ -56,6 +56,7 @@ run_coldreads() { program ./bench/coldreads; }
 run_restore() { package_bench ./internal/engine/kvtablet Failover 5x -timeout 1h | as_figures; }
 run_network() { program ./bench/cluster -etcd network -rounds 2 -pause 250ms; }
 run_coordinator() { program ./bench/cluster -etcd group -pause 250ms; }
+run_libraries() { program ./bench/libraries; }
 run_zones() { (cd interop && package_bench ./cluster BytesBetweenZones 1x) | as_figures; }
 
 # The rest are tools, whose figures are not published.

@@ -46,6 +46,8 @@ type AppendOptions struct {
 // durable before [Log.Sync], unless the [Config] asks for it; then the call blocks on the device. It may also block
 // when it starts a new segment, and where [Log.Roll] would sync, while the device is behind the appends.
 //
+// Small batches that several goroutines append at once share a write. If that fails, all of those appends fail.
+//
 // Errors to match: [ErrOutOfOrderSequence], [ErrInvalidProducerEpoch], [ErrInvalidTransactionState],
 // [ErrCoordinatorFenced], [ErrInvalidBatch], [ErrFenced], [ErrClosed], [ErrStorage]. After an error nothing was
 // appended, except when a flush that the configuration asked for failed: then the batch is in the log but not durable,
@@ -81,18 +83,32 @@ func atItem(b batch.Batch, offset int64, verbatim bool) GroupItem {
 }
 
 func (l *Log) appendOne(item GroupItem) (Appended, error) {
-	l.mu.Lock()
+	var flush bool
+	switch {
+	case item.At != NextOffset || len(item.Batch) > smallBatchBytes:
+		l.mu.Lock()
+		flush = l.appendAndUnlock(&item)
+	case l.sharing.turns.Load() == 0 && l.mu.TryLock():
+		flush = l.appendAndUnlock(&item)
+	default:
+		flush = l.appendShared(&item)
+	}
+	if item.Err == nil && flush {
+		_, item.Err = l.flush(false)
+	}
+	return item.Result, item.Err
+}
+
+// appendAndUnlock is [Log.appendLocked] for one item, which it does not keep. The caller has taken l.mu.
+func (l *Log) appendAndUnlock(item *GroupItem) (flush bool) {
 	st := l.beginStage()
-	st.one[0] = item
-	flush := l.appendLocked(st.one[:])
-	result, err := st.one[0].Result, st.one[0].Err
+	st.one[0] = *item
+	flush = l.appendLocked(st.one[:])
+	item.Result, item.Err = st.one[0].Result, st.one[0].Err
 	st.one[0] = GroupItem{}
 	l.endStage()
 	l.mu.Unlock()
-	if err == nil && flush {
-		_, err = l.flush(false)
-	}
-	return result, err
+	return flush
 }
 
 // tail is the open end of the active segment, held from the first write on until a sync covered all of them. So a log that

@@ -64,6 +64,7 @@ type Env struct {
 
 	durableAppends sync.Pool // of *durableAppend
 	readBuffers    sync.Pool // of *[]byte
+	sharedWrites   sync.Pool // of *sharedWrite, empty ones
 
 	reindexer    reindexer
 	paceColdRead func(took time.Duration) // may be nil
@@ -106,6 +107,7 @@ func NewEnv(o EnvOptions) *Env {
 	e.windows.New = func() any { return new(window) }
 	e.copies.New = func() any { return new(copyBuffer) }
 	e.durableAppends.New = newDurableAppend
+	e.sharedWrites.New = func() any { return new(sharedWrite) }
 	e.readBuffers.New = func() any { return new([]byte) }
 	e.locks.fs, e.locks.held = e.fs, map[string]io.Closer{}
 	if o.DataDir != "" {

@@ -62,6 +62,8 @@ const (
 	// stageBatches and stageBytes bound one write.
 	stageBatches = 64
 	stageBytes   = 1 << 20
+	// A batch up to smallBatchBytes is copied into the stage, since the system takes longer over one more buffer.
+	smallBatchBytes = 4 << 10
 )
 
 // stage is the batches that wait for one write. Their offsets are assigned and the producers know them; nothing else
@@ -72,10 +74,13 @@ type stage struct {
 	headers []headerSpace // patched headers of verbatim batches, by index in batches
 	buffers [][]byte
 	bytes   int64
-	end     int64 // log end behind the last batch
-	missing error // why a batch with an offset of its own is not in the log, nil if none is missing
-	join    []byte
-	one     [1]GroupItem
+	end     int64  // log end behind the last batch
+	missing error  // why a batch with an offset of its own is not in the log, nil if none is missing
+	join    []byte // for a file that cannot write several buffers at once
+	small   []byte // copies of small batches
+	// isLastSmall means that the last of buffers is the end of small.
+	isLastSmall bool
+	one         [1]GroupItem
 }
 
 type staged struct {
@@ -101,7 +106,29 @@ func (st *stage) clear() {
 	clear(st.batches)
 	clear(st.buffers)
 	st.batches, st.buffers = st.batches[:0], st.buffers[:0]
+	st.small = st.small[:0]
+	st.isLastSmall = false
 	st.bytes = 0
+}
+
+// queue adds the bytes of a batch, which may be in two parts. Growing leaves the buffers that were queued before as they are.
+func (st *stage) queue(header, payload []byte) {
+	size := len(header) + len(payload)
+	if size > smallBatchBytes {
+		st.buffers = append(st.buffers, header)
+		if len(payload) > 0 {
+			st.buffers = append(st.buffers, payload)
+		}
+		st.isLastSmall = false
+		return
+	}
+	if st.isLastSmall {
+		size += len(st.buffers[len(st.buffers)-1])
+		st.buffers = st.buffers[:len(st.buffers)-1]
+	}
+	st.small = append(append(st.small, header...), payload...)
+	st.buffers = append(st.buffers, st.small[len(st.small)-size:])
+	st.isLastSmall = true
 }
 
 // beginStage gives the log a stage for the appends, or the question, at hand.
@@ -117,6 +144,7 @@ func (l *Log) endStage() {
 			poison.Fill(l.mu.stage.headers[i][:])
 		}
 		poison.Fill(l.mu.stage.join[:cap(l.mu.stage.join)])
+		poison.Fill(l.mu.stage.small[:cap(l.mu.stage.small)])
 	}
 	l.mu.stage.missing = nil
 	l.env.stages.Put(l.mu.stage)
@@ -138,8 +166,10 @@ func (l *Log) appendLocked(items []GroupItem) (flush bool) {
 
 // noteMissing remembers that an item with an offset of its own was not appended.
 func (l *Log) noteMissing(it *GroupItem) {
-	var below *OffsetMismatchError
-	if it.Err != nil && it.At != NextOffset && l.mu.stage.missing == nil && !errors.As(it.Err, &below) {
+	if it.Err == nil || it.At == NextOffset || l.mu.stage.missing != nil {
+		return
+	}
+	if _, isBelow := errors.AsType[*OffsetMismatchError](it.Err); !isBelow {
 		l.mu.stage.missing = it.Err
 	}
 }
@@ -293,23 +323,17 @@ func (l *Log) stageBatch(c *Config, now int64, b *staged) {
 	if c.LogAppendTime && it.At == NextOffset {
 		b.stamp = now
 	}
+	var header, payload []byte = it.Batch, nil
 	if it.Verbatim {
-		header := st.header(len(st.batches))
-		copy(header[:], it.Batch)
-		patch(header[:], it.Batch.Payload(), h, b.stamp)
-		st.buffers = append(st.buffers, header[:], it.Batch.Payload())
-	} else {
-		patch(it.Batch, it.Batch.Payload(), h, b.stamp)
-		st.buffers = append(st.buffers, it.Batch)
+		header, payload = st.header(len(st.batches))[:], it.Batch.Payload()
+		copy(header, it.Batch)
 	}
+	patch(header, it.Batch.Payload(), h, b.stamp)
 	if err := l.enterProducer(b); err != nil {
 		it.Err = err
-		st.buffers = st.buffers[:len(st.buffers)-1]
-		if it.Verbatim {
-			st.buffers = st.buffers[:len(st.buffers)-1]
-		}
 		return
 	}
+	st.queue(header, payload)
 	st.batches = append(st.batches, *b)
 	st.bytes += int64(h.Size())
 	st.end = h.NextOffset()

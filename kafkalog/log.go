@@ -31,6 +31,7 @@ type Log struct {
 	sealed    sealedSegments          // has its own lock, taken after mu and held over fsyncs
 	synced    syncedState             // has its own lock
 	commits   commitQueue             // likewise
+	sharing   sharing                 // likewise
 	progress  broadcast               // of what WaitPast waits for
 
 	wasTailWanted atomic.Bool // [Log.UnsyncedTail] was called since the last step of syncEarly

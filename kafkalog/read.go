@@ -1,8 +1,12 @@
 package kafkalog
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/batch"
 )
@@ -76,7 +80,8 @@ func (l *Log) readOnce(offset, limit int64, maxBytes int) (ReadResult, error) {
 func (r *Regions) eachVerified(data []byte, visit func(batch.Batch) error) error {
 	for i := range r.parts {
 		part := &r.parts[i]
-		if err := part.eachVerified(data[:part.length], visit); err != nil {
+		at := batchPosition{position: part.from, least: part.reader.segment.base}
+		if _, err := part.eachVerified(data[:part.length], &at, visit); err != nil {
 			return err
 		}
 		data = data[part.length:]
@@ -84,30 +89,77 @@ func (r *Regions) eachVerified(data []byte, visit func(batch.Batch) error) error
 	return nil
 }
 
-func (p *region) eachVerified(data []byte, visit func(batch.Batch) error) error {
-	least := p.reader.segment.base
-	for position := p.from; len(data) > 0; {
+// batchPosition is where a batch begins in its file, and the least base offset that it may have.
+type batchPosition struct{ position, least int64 }
+
+// eachVerified takes the region's bytes from a batch on, and moves at past those that it visits. Unless the bytes reach to the end
+// of the region, it leaves the last batch whose follower's header is incomplete, and returns how many more bytes that needs.
+func (p *region) eachVerified(data []byte, at *batchPosition, visit func(batch.Batch) error) (missing int64, _ error) {
+	unread := p.from + p.length - at.position - int64(len(data))
+	for len(data) > 0 {
 		b, rest, err := batch.Next(data)
-		if err != nil {
-			return p.undecodable(data[:len(data)-len(rest)], position, err)
+		if unread > 0 && len(rest) < batch.HeaderSize && err == nil {
+			return batch.HeaderSize, nil
 		}
-		if err := p.reader.verifyAt(b, position); err != nil {
-			return err
-		}
-		if base := b.BaseOffset(); base < least {
-			err = fmt.Errorf("base offset is %d, want %d or more", base, least)
-		} else if base > least {
-			err = checkFollower(b.LastOffset(), least, rest)
+		if unread > 0 && errors.Is(err, io.ErrUnexpectedEOF) {
+			return missingOfBatch(data) + batch.HeaderSize, nil
 		}
 		if err != nil {
-			return p.reader.corrupt(position, err.Error(), "", "")
+			return 0, p.undecodable(data[:len(data)-len(rest)], at.position, err)
+		}
+		if b.VerifyCRC() != nil {
+			return 0, p.reader.verifyAt(b, at.position)
+		}
+		if base := b.BaseOffset(); base < at.least {
+			err = fmt.Errorf("base offset is %d, want %d or more", base, at.least)
+		} else if base > at.least {
+			err = checkFollower(b.LastOffset(), at.least, rest)
+		}
+		if err != nil {
+			return 0, p.reader.corrupt(at.position, err.Error(), "", "")
 		}
 		if err := visit(b); err != nil {
-			return err
+			return 0, err
 		}
-		position, least, data = position+int64(len(b)), b.NextOffset(), rest
+		at.position += int64(len(b))
+		at.least = b.NextOffset()
+		data = rest
 	}
-	return nil
+	return 0, nil
+}
+
+// missingOfBatch takes the beginning of a batch, and returns 0 if that does not tell its length.
+func missingOfBatch(begun []byte) int64 {
+	if len(begun) < batch.HeaderSize {
+		return 0
+	}
+	return int64(legacyHeader(begun).Size() - len(begun)) // all formats have the length in one place
+}
+
+// streamVerified is [region.eachVerified] for a region that it reads in steps. It returns the buffer, which it may have replaced.
+func (p *region) streamVerified(ctx context.Context, buf []byte, visit func(batch.Batch) error) (_ []byte, err error) {
+	at := batchPosition{position: p.from, least: p.reader.segment.base}
+	end := p.from + p.length
+	var data []byte // from at on
+	for missing := int64(0); at.position < end && err == nil; {
+		step := region{reader: p.reader, from: at.position + int64(len(data))}
+		unread := end - step.from
+		step.length = min(missing, unread)
+		// Completing a large batch where it is takes one more read, which costs less than moving it to the front of the buffer.
+		if len(data) <= smallBatchBytes || step.length > int64(cap(data)-len(data)) {
+			step.length = min(max(missing, readAheadBytes), unread)
+			buf = append(slices.Grow(buf[:0], len(data)+int(min(step.length+readAheadBytes, unread))), data...)
+			data = buf
+		}
+		if data, err = step.appendTo(data); err != nil {
+			return buf, err
+		}
+		before := at.position
+		missing, err = p.eachVerified(data, &at, visit)
+		data = data[at.position-before:]
+		err = cmp.Or(err, ctx.Err())
+	}
+	return buf, err
 }
 
 // undecodable tells a batch of an old format from damage. framed is empty if not even its end is known.

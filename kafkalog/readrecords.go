@@ -5,7 +5,6 @@ import (
 	"errors"
 	"iter"
 	"math"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -22,8 +21,12 @@ type ReadOptions struct {
 	Limits batch.Limits
 }
 
-// readAheadBytes is how much [Log.ReadRecords] reads at once. It fits a core's L2 cache.
-const readAheadBytes = 256 << 10
+const (
+	// readAheadBytes is how much [Log.ReadRecords] reads at once. It fits a core's L2 cache.
+	readAheadBytes = 256 << 10
+	// spanBytes is how much of a large segment it locates at once, which takes several reads of the index and of headers.
+	spanBytes = 16 << 20
+)
 
 // ReadRecords yields the records with offsets in [from, to), in order, and verifies their checksums. It yields only what is durable
 // when the loop begins, stops before an open transaction, and leaves out aborted records and markers. It does not wait for more:
@@ -39,7 +42,7 @@ func (l *Log) ReadRecords(ctx context.Context, from, to int64, o ReadOptions) it
 		defer func() {
 			c.records.Close()
 			if cap(c.buf) <= stageBytes {
-				poison.Fill(c.buf)
+				poison.Fill(c.buf[:cap(c.buf)])
 				*buf = c.buf
 				l.env.readBuffers.Put(buf)
 			}
@@ -64,8 +67,8 @@ type recordCursor struct {
 	yield     func(Record, error) bool
 
 	buf     []byte
-	regions *Regions               // where the batches in buf are from
-	aborted map[int64][]AbortedTxn // among those batches, by producer; nil until one of a transaction is met
+	regions *Regions               // of this step
+	aborted map[int64][]AbortedTxn // among their batches, by producer; nil until one of a transaction is met
 	records batch.RecordReader
 }
 
@@ -74,16 +77,28 @@ func (c *recordCursor) run(ctx context.Context) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		more, err := c.step()
+		more, err := c.step(ctx)
 		if !errors.Is(err, ErrTruncated) && (err != nil || !more) {
 			return err
 		}
 	}
 }
 
-// step fills the buffer once, and yields its records.
-func (c *recordCursor) step() (more bool, err error) {
-	regions, err := c.log.readRegions(c.next, c.end, readAheadBytes, true)
+// locate returns the next batches. They are few unless the segments are large, since it holds their files open.
+func (c *recordCursor) locate() (*Regions, error) {
+	v := c.log.view.Load()
+	if bytes := min(spanBytes, v.segments[v.find(c.next)].size.Load()); bytes > readAheadBytes {
+		// After an error, the batches before the damage are still to be yielded.
+		if regions, err := c.log.readRegions(c.next, c.end, int(bytes), true); err == nil {
+			return regions, nil
+		}
+	}
+	return c.log.readRegions(c.next, c.end, readAheadBytes, true)
+}
+
+// step yields the records of some batches.
+func (c *recordCursor) step(ctx context.Context) (more bool, err error) {
+	regions, err := c.locate()
 	if err != nil {
 		return false, err
 	}
@@ -91,12 +106,11 @@ func (c *recordCursor) step() (more bool, err error) {
 	if regions.Len() == 0 {
 		return false, nil
 	}
-	if c.buf, err = regions.AppendTo(slices.Grow(c.buf[:0], int(regions.Len()))); err != nil {
-		return false, err
-	}
 	c.regions, c.aborted = regions, nil
-	if err := regions.eachVerified(c.buf, c.yieldBatch); err != nil {
-		return false, err
+	for i := range regions.parts {
+		if c.buf, err = regions.parts[i].streamVerified(ctx, c.buf, c.yieldBatch); err != nil {
+			return false, err
+		}
 	}
 	c.next = regions.LastOffset + 1
 	return c.next < c.end, nil
@@ -146,7 +160,7 @@ func (c *recordCursor) findAborted() error {
 	if err != nil {
 		return err
 	}
-	// If retention or compaction has removed the buffer's records meanwhile, their aborts may have gone with them.
+	// If retention or compaction has removed the regions' records meanwhile, their aborts may have gone with them.
 	v := c.log.view.Load()
 	for i := range c.regions.parts {
 		if s := c.regions.parts[i].reader.segment; v.segments[v.find(s.base)] != s {

@@ -3,6 +3,7 @@ package kafkalog
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"syscall"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
@@ -241,4 +243,27 @@ func TestWaitPastEndsWithASyncATimeoutItsContextOrClose(t *testing.T) {
 			require.ErrorIs(t, <-done, c.want)
 		}
 	})
+}
+
+func TestRecordsOfBatchesOfAnySizeAreReadAcrossTheStepsOfALoop(t *testing.T) {
+	for seed := range sweep.Seeds(t, sweep.Count(3, 30)) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		l := newBench(t).open(Options{})
+		var sizes []int
+		for l.Size() < 12*readAheadBytes {
+			size := random.IntN(1 << random.IntN(21))
+			for range 1 + random.IntN(1+readAheadBytes/(size+500)) {
+				mustAppend(t, l, data{size: size})
+				sizes = append(sizes, size)
+			}
+		}
+		require.NoError(t, l.Sync())
+		from := random.IntN(len(sizes))
+		var found []int
+		for r, err := range l.ReadRecords(t.Context(), int64(from), End, ReadOptions{}) {
+			require.NoError(t, err)
+			found = append(found, len(r.Value))
+		}
+		require.Equal(t, sizes[from:], found, "seed %d", seed)
+	}
 }

@@ -100,16 +100,22 @@ func (r *Regions) AppendTo(dst []byte) ([]byte, error) {
 		out = append(make([]byte, 0, need), dst...)
 	}
 	for i := range r.parts {
-		err := r.parts[i].inSteps(func(part region) error {
-			at := len(out)
-			out = out[:at+int(part.length)]
-			return part.reader.readAt(out[at:], part.from)
-		})
-		if err != nil {
+		var err error
+		if out, err = r.parts[i].appendTo(out); err != nil {
 			return dst, err
 		}
 	}
 	return out, nil
+}
+
+// appendTo takes a slice with the capacity for the region's bytes.
+func (p *region) appendTo(out []byte) ([]byte, error) {
+	err := p.inSteps(func(part region) error {
+		at := len(out)
+		out = out[:at+int(part.length)]
+		return part.reader.readAt(out[at:], part.from)
+	})
+	return out, err
 }
 
 // HasEmptyControlBatch reports whether a batch is a control batch without a record. Only compaction leaves those, so it reads

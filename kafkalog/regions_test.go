@@ -131,7 +131,8 @@ func TestReadersBesideTruncationsOnlySeeWholeBatches(t *testing.T) {
 // wholeBatches returns what is wrong with some bytes as a run of batches.
 func wholeBatches(data []byte) error {
 	part := region{reader: segmentReader{segment: &segment{}}}
-	return part.eachVerified(data, func(batch.Batch) error { return nil })
+	_, err := part.eachVerified(data, &batchPosition{}, func(batch.Batch) error { return nil })
+	return err
 }
 
 func TestForeignSnapshotsProveNothing(t *testing.T) {

@@ -368,8 +368,8 @@ func (s *segment) floorWithin(from, budget, limit int64) (int64, error) {
 }
 
 func unusableIndex(err error) bool {
-	var corrupt *CorruptionError
-	return errors.As(err, &corrupt) || errors.Is(err, fs.ErrNotExist)
+	_, isCorrupt := errors.AsType[*CorruptionError](err)
+	return isCorrupt || errors.Is(err, fs.ErrNotExist)
 }
 
 // ignoreUnusable drops the error of an index that cannot be read as one, or that was unlinked with its segment while a

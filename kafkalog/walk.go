@@ -282,9 +282,9 @@ var errPartial = errors.New("the batch is longer than the rest of the file")
 // that of their last record, and nothing else in the header means anything.
 func decodeHeader(b []byte, left int64) (batch.Header, error) {
 	h, err := batch.ParseHeader(b)
-	var magic *batch.MagicError
+	magic, hasOtherMagic := errors.AsType[*batch.MagicError](err)
 	switch {
-	case errors.As(err, &magic) && (magic.Magic == 0 || magic.Magic == 1):
+	case hasOtherMagic && (magic.Magic == 0 || magic.Magic == 1):
 		h = legacyHeader(b)
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return h, errPartial

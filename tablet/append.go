@@ -83,28 +83,57 @@ func (t *Tablet) Submit(ctx context.Context, rows arrow.RecordBatch, o AppendOpt
 	for _, column := range rows.Columns() {
 		size += int64(column.Data().SizeInBytes())
 	}
-	return t.submitRows(ctx, size, o, func() arrow.RecordBatch { return rows })
+	return t.submitRows(ctx, rows.NumRows(), size, o, func(header arrowbatch.Header, changes []byte) (arrowbatch.Batch, error) {
+		if size <= maxFlatBytes && arrowbatch.IsFlat(rows, t.table.Newest().Schema) {
+			return asInvalid(arrowbatch.EncodeFlat(header, rows, changes))
+		}
+		return t.encode(header, rows, changes)
+	})
+}
+
+// maxFlatBytes is below the size from which a batch is compressed before it is assembled.
+const maxFlatBytes = 32 << 10
+
+func asInvalid(batch arrowbatch.Batch, err error) (arrowbatch.Batch, error) {
+	if err != nil {
+		return nil, kindError{ErrInvalid, err}
+	}
+	return batch, nil
 }
 
 var errNoRows = invalid("an append needs rows")
 
-// submitRows submits rows of about so many bytes. It asks for them once there is memory to copy them.
-func (t *Tablet) submitRows(ctx context.Context, size int64, o AppendOptions, rows func() arrow.RecordBatch) (*Pending, error) {
+// rowEncoder returns the batch of some rows.
+type rowEncoder func(header arrowbatch.Header, changes []byte) (arrowbatch.Batch, error)
+
+// submitRows submits count rows of about size bytes. It encodes them once there is memory for that.
+func (t *Tablet) submitRows(ctx context.Context, count, size int64, o AppendOptions, encode rowEncoder) (*Pending, error) {
 	if err := t.store.checkWriter(ctx, o.Writer); err != nil {
 		return nil, t.store.explain(ctx, err)
 	}
-	return t.submit(ctx, size, bucket.Expectation{First: o.At}, func() ([]arrowbatch.Batch, error) {
-		batch, err := t.encode(rows(), o)
-		return []arrowbatch.Batch{batch}, err
+	return t.submit(ctx, size, func() (*bucket.Pending, error) {
+		header, err := t.headerFor(count, o)
+		if err != nil {
+			return nil, err
+		}
+		changes, err := t.encodeChanges(o.Changes, count)
+		if err != nil {
+			return nil, err
+		}
+		batch, err := encode(header, changes)
+		if err != nil {
+			return nil, err
+		}
+		return t.log.SubmitAt(ctx, bucket.Expectation{First: o.At}, batch)
 	})
 }
 
-// encoder returns the batches of an append.
-type encoder func() ([]arrowbatch.Batch, error)
+// submitter encodes the batches of an append, and submits them to the log.
+type submitter func() (*bucket.Pending, error)
 
 // submit appends batches that are made from about size bytes.
-func (t *Tablet) submit(ctx context.Context, size int64, at bucket.Expectation, encode encoder) (*Pending, error) {
-	pending, err := t.encodeAndSubmit(ctx, size, at, encode)
+func (t *Tablet) submit(ctx context.Context, size int64, encodeAndSubmit submitter) (*Pending, error) {
+	pending, err := t.withMemory(ctx, size, encodeAndSubmit)
 	if refusal, isRefused := errors.AsType[*bucket.OffsetError](err); isRefused {
 		err = cmp.Or(t.log.Confirm(ctx, refusal), err)
 	}
@@ -114,18 +143,14 @@ func (t *Tablet) submit(ctx context.Context, size int64, at bucket.Expectation, 
 	return &Pending{tablet: t, pending: pending}, nil
 }
 
-// encodeAndSubmit accounts for the memory of batches until the stream engine does.
-func (t *Tablet) encodeAndSubmit(ctx context.Context, size int64, at bucket.Expectation, encode encoder) (*bucket.Pending, error) {
+// withMemory accounts for the memory of batches until the stream engine does.
+func (t *Tablet) withMemory(ctx context.Context, size int64, encodeAndSubmit submitter) (*bucket.Pending, error) {
 	release, err := t.store.memory.forAppend(ctx, size)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	batches, err := encode()
-	if err != nil {
-		return nil, err
-	}
-	return t.log.SubmitAt(ctx, at, batches...)
+	return encodeAndSubmit()
 }
 
 // checkWriter refuses an id that [Store.NewWriterID] could still return, since its later owner's appends would count as retries.
@@ -143,23 +168,23 @@ func (s *Store) checkWriter(ctx context.Context, id WriterID) error {
 	return invalid("the writer id %d is not from NewWriterID of this store", id)
 }
 
-func (t *Tablet) encode(rows arrow.RecordBatch, o AppendOptions) (arrowbatch.Batch, error) {
-	version := t.table.Newest()
-	header := arrowbatch.Header{SchemaID: version.ID, WriterID: -1, Sequence: -1}
+func (t *Tablet) headerFor(rows int64, o AppendOptions) (arrowbatch.Header, error) {
+	header := arrowbatch.Header{SchemaID: t.table.Newest().ID, WriterID: -1, Sequence: -1}
 	switch {
-	case rows.NumRows() == 0:
-		return nil, errNoRows
+	case rows == 0:
+		return header, errNoRows
 	case o.Sequence < 0 || (o.Writer == 0 && o.Sequence != 0):
-		return nil, invalid("a sequence number needs a writer, and cannot be negative")
+		return header, invalid("a sequence number needs a writer, and cannot be negative")
 	case o.Writer != 0:
 		header.WriterID = int64(o.Writer)
 		header.Sequence = o.Sequence
 	}
-	changes, err := t.encodeChanges(o.Changes, rows.NumRows())
-	if err != nil {
-		return nil, err
-	}
-	converter, err := arrowcast.ByName(rows.Schema(), version.Schema)
+	return header, nil
+}
+
+// encode is the [rowEncoder] of any rows.
+func (t *Tablet) encode(header arrowbatch.Header, rows arrow.RecordBatch, changes []byte) (arrowbatch.Batch, error) {
+	converter, err := arrowcast.ByName(rows.Schema(), t.table.Newest().Schema)
 	if err != nil {
 		return nil, err
 	}
@@ -168,11 +193,7 @@ func (t *Tablet) encode(rows arrow.RecordBatch, o AppendOptions) (arrowbatch.Bat
 		return nil, kindError{ErrInvalid, err}
 	}
 	defer converted.Release()
-	batch, err := t.assemble(header, converted, changes)
-	if err != nil {
-		return nil, kindError{ErrInvalid, err}
-	}
-	return batch, nil
+	return asInvalid(t.assemble(header, converted, changes))
 }
 
 // assemble refuses what a read would refuse: arrow-go's builders accept, for example, text that is not UTF-8. It checks the caller's

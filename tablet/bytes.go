@@ -39,11 +39,16 @@ func (t *Tablet) SubmitBytes(ctx context.Context, o AppendOptions, values ...[]b
 	if size > arrowbatch.MaxBytes {
 		return nil, invalid("%d values take %d bytes, and the limit of an append is %d", len(values), size, arrowbatch.MaxBytes)
 	}
-	return t.submitRows(ctx, size, o, func() arrow.RecordBatch {
+	return t.submitRows(ctx, int64(len(values)), size, o, func(header arrowbatch.Header, changes []byte) (arrowbatch.Batch, error) {
+		if t.table.Newest().Schema.NumFields() == 1 {
+			batch, err := asInvalid(arrowbatch.EncodeBinary(header, values, changes))
+			return t.log.CompressLargeBatch(batch), err
+		}
 		builder := array.NewBinaryBuilder(memory.NewGoAllocator(), arrow.BinaryTypes.Binary)
 		builder.ReserveData(int(valueBytes))
 		builder.AppendValues(values, nil)
-		return array.NewRecordBatch(arrow.NewSchema([]arrow.Field{column}, nil), []arrow.Array{builder.NewArray()}, int64(len(values)))
+		rows := array.NewRecordBatch(arrow.NewSchema([]arrow.Field{t.Schema().Field(0)}, nil), []arrow.Array{builder.NewArray()}, int64(len(values)))
+		return t.encode(header, rows, changes)
 	})
 }
 

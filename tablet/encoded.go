@@ -74,8 +74,13 @@ func (t *Tablet) AppendEncoded(ctx context.Context, at *int64, batches ...[]byte
 	for _, b := range batches {
 		size += int64(len(b))
 	}
-	expected := bucket.Expectation{First: at, ChecksRetries: true}
-	pending, err := t.submit(ctx, size, expected, func() ([]arrowbatch.Batch, error) { return t.accept(ctx, batches) })
+	pending, err := t.submit(ctx, size, func() (*bucket.Pending, error) {
+		accepted, err := t.accept(ctx, batches)
+		if err != nil {
+			return nil, err
+		}
+		return t.log.SubmitAt(ctx, bucket.Expectation{First: at, ChecksRetries: true}, accepted...)
+	})
 	if err == nil {
 		_, err = pending.Wait(ctx)
 	}

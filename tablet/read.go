@@ -168,6 +168,11 @@ func (s scanner) decode(stored arrowbatch.Batch, wanted arrowcast.Version) (Batc
 	if err != nil {
 		return Batch{}, err
 	}
+	batch := batchOf(stored)
+	if version.Schema == wanted.Schema {
+		batch.Rows, err = stored.DecodeTrusted(wanted.Schema) // validated by the append, and covered by the CRC since
+		return batch, err
+	}
 	message, err := stored.Message()
 	if err != nil {
 		return Batch{}, err
@@ -177,16 +182,12 @@ func (s scanner) decode(stored arrowbatch.Batch, wanted arrowcast.Version) (Batc
 		return Batch{}, err
 	}
 	shared := version.At(positions)
-	rows, err := message.DecodeTrusted(shared.Schema) // validated by the append, and covered by the CRC since
+	rows, err := message.DecodeTrusted(shared.Schema)
 	if err != nil {
 		return Batch{}, err
 	}
-	if rows, err = arrowcast.ByID(shared, wanted).Convert(rows); err != nil {
-		return Batch{}, err
-	}
-	batch := batchOf(stored)
-	batch.Rows = rows
-	return batch, nil
+	batch.Rows, err = arrowcast.ByID(shared, wanted).Convert(rows)
+	return batch, err
 }
 
 // batchOf returns a batch without its rows.

@@ -3,8 +3,8 @@ package logtablet
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
-	"weak"
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
@@ -28,6 +28,7 @@ type Pending struct {
 
 	ack *stream.Ack // nil if the outcome is in err
 	err error
+	one [1]Appended // the memory of Batches, if there is only one
 }
 
 var alreadyDone = func() chan struct{} {
@@ -99,7 +100,8 @@ func (t *Tablet) submit(ctx context.Context, expected Expectation, linger time.D
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	outcomes, err := t.plan(batches)
+	pending := &Pending{}
+	outcomes, err := t.plan(pending.one[:0], batches)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +123,8 @@ func (t *Tablet) submit(ctx context.Context, expected Expectation, linger time.D
 	if last == nil {
 		return t.barrier(outcomes...), nil
 	}
-	return &Pending{Batches: outcomes, ack: last}, nil
+	pending.Batches, pending.ack = outcomes, last
+	return pending, nil
 }
 
 // submitLocked hands a stamped batch to the stream, and accounts for it.
@@ -131,7 +134,7 @@ func (t *Tablet) submitLocked(admission *stream.Admission, b arrowbatch.Batch) (
 	if err != nil {
 		return nil, translate(err)
 	}
-	t.last = weak.Make(ack)
+	t.last = ack
 	t.verified.add(h.BaseOffset, b)
 	t.o.Counters.AppendedBytes.Add(int64(len(b)))
 	return ack, t.record(b)
@@ -154,11 +157,7 @@ func (t *Tablet) validate(b arrowbatch.Batch) error {
 	case b.AppendOnly() == t.o.Changelog:
 		return fmt.Errorf("%w: a batch has change types if and only if its table has a primary key", ErrInvalid)
 	}
-	m, err := b.Message()
-	if err != nil {
-		return err
-	}
-	return m.Check(schema)
+	return b.Check(schema)
 }
 
 func (t *Tablet) writable() error {
@@ -168,15 +167,16 @@ func (t *Tablet) writable() error {
 	return t.Err()
 }
 
-// plan decides the outcome of each batch and changes nothing.
-func (t *Tablet) plan(batches []arrowbatch.Batch) ([]Appended, error) {
+// plan decides the outcome of each batch and changes nothing. It returns them in the memory of an empty slice, if that has room.
+func (t *Tablet) plan(outcomes []Appended, batches []arrowbatch.Batch) ([]Appended, error) {
 	if err := t.writable(); err != nil {
 		return nil, err
 	}
 	if t.kafka != nil { // the writer checked just before the first Kafka batch
 		return nil, fmt.Errorf("%w for Arrow batches", ErrClosed)
 	}
-	outcomes, planned := make([]Appended, len(batches)), map[int64]window{}
+	outcomes = slices.Grow(outcomes, len(batches))[:len(batches)]
+	planned := map[int64]window{}
 	next, now := t.LogEnd(), t.clock()
 	for i, b := range batches {
 		h := b.Header()
@@ -247,14 +247,12 @@ func (t *Tablet) remember(h arrowbatch.Header) {
 	}
 }
 
-// pending returns a handle that is done when the log is durable up to end. The stream acknowledges in order, and
-// holds on to an acknowledgement until it is settled.
+// pending returns a handle that is done when the log is durable up to end. The stream acknowledges in order.
 func (t *Tablet) pending(end int64) *Pending {
-	ack := t.last.Value()
 	if t.HighWatermark() >= end {
 		return &Pending{}
 	}
-	return &Pending{ack: ack, err: ErrFailed}
+	return &Pending{ack: t.last, err: ErrFailed}
 }
 
 // barrier returns the handle of a request that appends nothing. Its outcome was decided from this node's state, which is

@@ -36,6 +36,9 @@ func (t *Tablet) CompressLarge(m arrowbatch.Message, schemaID int16) arrowbatch.
 
 // CompressLargeBatch is [Tablet.CompressLarge] for a verified batch that a writer has encoded.
 func (t *Tablet) CompressLargeBatch(b arrowbatch.Batch) arrowbatch.Batch {
+	if len(b) < largeMessageBytes {
+		return b
+	}
 	m, err := b.Message()
 	if err != nil || !b.IsReproducible(m) {
 		return b

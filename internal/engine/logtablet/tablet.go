@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"weak"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/semaphore"
@@ -80,8 +79,8 @@ type Tablet struct {
 	kafka        *kafkaState      // nil while the log has Arrow batches only
 	maxTimestamp int64
 	sizes        sizes
-	last         weak.Pointer[stream.Ack] // of the newest batch, which it must not keep in memory
-	saved        mark                     // where the stored snapshot was taken
+	last         *stream.Ack // of the newest batch
+	saved        mark        // where the stored snapshot was taken
 	oldest       struct{ offset, timestamp int64 }
 	trimmed      trimmed
 	savedTrimmed trimmed   // what the last snapshot tells of it

@@ -114,10 +114,17 @@ func Encode(h Header, rows arrow.RecordBatch, changes []byte, codec Codec) (Batc
 
 // Assemble copies a message into a new batch. It fails with [ErrTooLarge] above [MaxBytes].
 func Assemble(h Header, m Message, changes []byte) (Batch, error) {
+	w := newWorkspace()
+	defer w.release()
+	return w.assemble(h, m, changes)
+}
+
+func (w *workspace) assemble(h Header, m Message, changes []byte) (Batch, error) {
 	if changes != nil && int64(len(changes)) != m.Rows {
 		return nil, corrupt("%d change types for %d rows", len(changes), m.Rows)
 	}
-	header := make(Batch, HeaderSize)
+	header := Batch(w.header[:])
+	clear(header)
 	header.Stamp(0, 0, -1)
 	le.PutUint16(header[schemaAt:], uint16(h.SchemaID))
 	if changes == nil {
@@ -130,7 +137,7 @@ func Assemble(h Header, m Message, changes []byte) (Batch, error) {
 	le.PutUint64(header[writerAt:], uint64(h.WriterID))
 	le.PutUint32(header[sequenceAt:], uint32(h.Sequence))
 	le.PutUint32(header[rowsAt:], uint32(m.Rows))
-	b, err := join(header, changes, m)
+	b, err := w.join(MaxBytes, header, changes, m)
 	if err != nil {
 		return nil, err
 	}
@@ -143,19 +150,26 @@ func join(header, changes []byte, m Message) (Batch, error) {
 }
 
 func joinWithin(limit int, header, changes []byte, m Message) (Batch, error) {
-	parts := [][]byte{header, changes}
+	w := newWorkspace()
+	defer w.release()
+	return w.join(limit, header, changes, m)
+}
+
+func (w *workspace) join(limit int, header, changes []byte, m Message) (Batch, error) {
+	w.parts = append(w.parts, header, changes)
 	if m.Rows > 0 {
-		metadata, body := m.storedForm()
-		parts = append(append(parts, encapsulate(metadata)), body...)
+		metadata := m.toStoredForm(w.builder)
+		w.frame = appendEncapsulated(w.frame[:0], metadata)
+		w.parts = m.appendBody(append(w.parts, w.frame))
 	}
 	size := 0
-	for _, part := range parts {
+	for _, part := range w.parts {
 		size += len(part)
 	}
 	if size > limit {
 		return nil, fmt.Errorf("%w: %d rows take %d bytes, the limit is %d", ErrTooLarge, m.Rows, size, limit)
 	}
-	b := bytes.Join(parts, nil)
+	b := bytes.Join(w.parts, nil)
 	le.PutUint32(b[lengthAt:], uint32(size-magicAt))
 	b[magicAt] = magicOf(m.Codec)
 	return b, nil
@@ -243,6 +257,26 @@ func (b Batch) Message() (Message, error) {
 		return Message{}, err
 	}
 	return m, nil
+}
+
+// Check is [Message.Check] for the message of a batch that has rows. It allocates nothing.
+func (b Batch) Check(schema *arrow.Schema) error {
+	w := newWorkspace()
+	defer w.release()
+	if err := b.parseInto(&w.message); err != nil {
+		return err
+	}
+	return w.message.Check(schema)
+}
+
+// DecodeTrusted is [Message.DecodeTrusted] for the message of a batch that has rows.
+func (b Batch) DecodeTrusted(schema *arrow.Schema) (arrow.RecordBatch, error) {
+	w := newWorkspace()
+	defer w.release()
+	if err := b.parseInto(&w.message); err != nil {
+		return nil, err
+	}
+	return w.message.DecodeTrusted(schema)
 }
 
 func (b Batch) parseInto(m *Message) error {

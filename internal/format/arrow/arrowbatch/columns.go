@@ -2,9 +2,7 @@ package arrowbatch
 
 import (
 	"fmt"
-	"runtime"
 	"slices"
-	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -71,24 +69,28 @@ func (p *position) skip(t arrow.DataType) bool {
 // layout returns where each column starts, and where the last one ends.
 func (m Message) layout(schema *arrow.Schema) ([]position, error) {
 	starts := make([]position, schema.NumFields()+1)
+	return starts, m.findColumns(schema, starts)
+}
+
+// findColumns fills starts, unless that is nil.
+func (m Message) findColumns(schema *arrow.Schema, starts []position) error {
 	var at position
 	for i := range schema.NumFields() {
 		if f := schema.Field(i); !at.skip(f.Type) {
-			return nil, corrupt("column %q has the unsupported type %s", f.Name, f.Type)
+			return corrupt("column %q has the unsupported type %s", f.Name, f.Type)
 		}
-		starts[i+1] = at
+		if starts != nil {
+			starts[i+1] = at
+		}
 	}
 	if at != (position{len(m.nodes), len(m.buffers)}) {
-		return nil, corrupt("%d arrays and %d buffers, the schema has %d and %d", len(m.nodes), len(m.buffers), at.node, at.buffer)
+		return corrupt("%d arrays and %d buffers, the schema has %d and %d", len(m.nodes), len(m.buffers), at.node, at.buffer)
 	}
-	return starts, nil
+	return nil
 }
 
 // Check reports whether the message has the arrays and buffers that schema implies. It reads no values.
-func (m Message) Check(schema *arrow.Schema) error {
-	_, err := m.layout(schema)
-	return err
-}
+func (m Message) Check(schema *arrow.Schema) error { return m.findColumns(schema, nil) }
 
 // Project returns a message that shares the buffers of the columns at the given positions, in that order.
 func (m Message) Project(schema *arrow.Schema, columns []int) (Message, error) {
@@ -118,24 +120,16 @@ func (m Message) Decode(schema *arrow.Schema) (arrow.RecordBatch, error) {
 
 // DecodeTrusted is [Message.Decode] for rows that were validated before: it does not read their values.
 func (m Message) DecodeTrusted(schema *arrow.Schema) (arrow.RecordBatch, error) {
-	return m.decode(schema, aligned)
+	return m.decode(schema, false)
 }
 
 // View is [Message.DecodeTrusted] without copying buffers that are not aligned, on processors that can read those. The rows
 // are for Go code of this program, and not for libraries that rely on Arrow's alignment.
 func (m Message) View(schema *arrow.Schema) (arrow.RecordBatch, error) {
-	return m.decode(schema, readable)
+	return m.decode(schema, canReadUnaligned)
 }
 
-// readable returns b, or a copy if this processor needs its words aligned.
-func readable(b []byte) []byte {
-	if len(b) > 0 && (runtime.GOARCH == "amd64" || runtime.GOARCH == "arm64") {
-		return b
-	}
-	return aligned(b)
-}
-
-func (m Message) decode(schema *arrow.Schema, align func([]byte) []byte) (rows arrow.RecordBatch, err error) {
+func (m Message) decode(schema *arrow.Schema, readsUnaligned bool) (rows arrow.RecordBatch, err error) {
 	defer recoverCorrupt(&err)
 	if err := m.Check(schema); err != nil {
 		return nil, err
@@ -143,25 +137,27 @@ func (m Message) decode(schema *arrow.Schema, align func([]byte) []byte) (rows a
 	if m, err = m.Recompress(None); err != nil {
 		return nil, err
 	}
+	from := newArrayMemory(m, readsUnaligned)
 	columns := make([]arrow.Array, schema.NumFields())
 	for i := range columns {
-		columns[i] = array.MakeFromData(m.take(schema.Field(i).Type, align))
+		columns[i] = array.MakeFromData(m.take(schema.Field(i).Type, &from))
 	}
 	return array.NewRecordBatch(schema, columns, m.Rows), nil
 }
 
 // take removes the first array from the message.
-func (m *Message) take(t arrow.DataType, align func([]byte) []byte) arrow.ArrayData {
+func (m *Message) take(t arrow.DataType, from *arrayMemory) arrow.ArrayData {
 	n, count := m.nodes[0], bufferCount(t)
-	buffers := make([]*memory.Buffer, 0, 3)
+	buffers := from.bufferList()
 	if t.ID() == arrow.NULL || arrow.IsUnion(t.ID()) {
 		buffers = append(buffers, nil) // arrow-go has a slot for the validity bitmap that IPC leaves out
 	}
 	for _, b := range m.buffers[:count] {
-		buffers = append(buffers, memory.NewBufferBytes(align(b)))
-	}
-	if n.nulls == 0 {
-		buffers[0] = nil
+		if len(buffers) == 0 && n.nulls == 0 {
+			buffers = append(buffers, nil)
+		} else {
+			buffers = append(buffers, from.buffer(b))
+		}
 	}
 	clearUnusedOffsets(t, int(n.length), buffers)
 	if t.ID() == arrow.NULL {
@@ -170,9 +166,12 @@ func (m *Message) take(t arrow.DataType, align func([]byte) []byte) arrow.ArrayD
 	m.nodes, m.buffers = m.nodes[1:], m.buffers[count:]
 	var nested []arrow.ArrayData
 	for _, child := range children(t) {
-		nested = append(nested, m.take(child.Type, align))
+		nested = append(nested, m.take(child.Type, from))
 	}
-	return array.NewData(t, int(n.length), buffers, nested, int(n.nulls), 0)
+	data := from.data()
+	data.Reset(t, int(n.length), buffers, nested, int(n.nulls), 0)
+	data.Retain() // as array.NewData does
+	return data
 }
 
 // clearUnusedOffsets gives an empty array the single offset 0. Writers may leave any value there, or none.
@@ -180,16 +179,6 @@ func clearUnusedOffsets(t arrow.DataType, length int, buffers []*memory.Buffer) 
 	if _, hasOffsets := t.(arrow.OffsetsDataType); hasOffsets && length == 0 {
 		buffers[1] = memory.NewBufferBytes(make([]byte, 8))
 	}
-}
-
-func aligned(b []byte) []byte {
-	if len(b) == 0 {
-		return []byte{} // so that an empty binary value is not nil
-	}
-	if uintptr(unsafe.Pointer(unsafe.SliceData(b)))%8 == 0 {
-		return b
-	}
-	return append([]byte(nil), b...)[:len(b):len(b)]
 }
 
 // Empty returns a record batch without rows.

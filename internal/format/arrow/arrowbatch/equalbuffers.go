@@ -3,6 +3,8 @@ package arrowbatch
 import (
 	"bytes"
 	"slices"
+
+	flatbuffers "github.com/google/flatbuffers/go"
 )
 
 const (
@@ -47,20 +49,20 @@ func (m *Message) emptyEqualBuffers() (emptied []equalBuffer) {
 	return emptied
 }
 
-// storedForm is [Message.Metadata] and [Message.Body], except that equal compressed buffers may share one place in the body.
+// toStoredForm is [Message.Metadata], except that it changes m so that equal compressed buffers may share one place in the body.
 // Every release parses that, and gives each buffer its own place again when it sends the message.
-func (m Message) storedForm() (metadata []byte, body [][]byte) {
+func (m *Message) toStoredForm(b *flatbuffers.Builder) (metadata []byte) {
 	if m.Codec == None {
-		return m.Metadata(), m.Body()
+		return m.buildMetadata(b)
 	}
 	equal := m.emptyEqualBuffers()
-	metadata = m.Metadata()
+	metadata = m.buildMetadata(b)
 	const spanBytes = 16 // an offset and a length
 	spans := rootTable(metadata).child(messageHeader).vector(batchBuffers, spanBytes)
 	for _, each := range equal {
 		copy(spans[each.at*spanBytes:][:spanBytes], spans[each.first*spanBytes:])
 	}
-	return metadata, m.Body()
+	return metadata
 }
 
 func isZeros(b []byte) bool { return len(b) > 0 && b[0] == 0 && bytes.Equal(b[1:], b[:len(b)-1]) }

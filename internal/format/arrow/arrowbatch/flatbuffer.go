@@ -72,8 +72,12 @@ func padding(n int) []byte { return zeros[:-n&7] }
 
 // encapsulate frames message metadata as in an IPC stream.
 func encapsulate(metadata []byte) []byte {
+	return appendEncapsulated(make([]byte, 0, 16+len(metadata)), metadata)
+}
+
+func appendEncapsulated(b, metadata []byte) []byte {
 	pad := padding(len(metadata))
-	b := le.AppendUint32(make([]byte, 0, 8+len(metadata)+len(pad)), continuation)
+	b = le.AppendUint32(b, continuation)
 	b = le.AppendUint32(b, uint32(len(metadata)+len(pad)))
 	return append(append(b, metadata...), pad...)
 }

@@ -137,7 +137,7 @@ func (c *joinedColumn) add(m *Message, have int) error {
 	switch c.kind {
 	case otherColumn:
 		part := Message{nodes: nodes, buffers: buffers}
-		c.parts = append(c.parts, array.MakeFromData(part.take(c.dataType, aligned)))
+		c.parts = append(c.parts, array.MakeFromData(part.take(c.dataType, &arrayMemory{})))
 		return nil
 	case fixedColumn:
 		c.values = append(c.values, buffers[1][:rows*c.width]...)

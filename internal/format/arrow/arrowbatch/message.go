@@ -191,8 +191,9 @@ func (m Message) Size() (n int) {
 }
 
 // Body returns the parts whose concatenation is the message body. They must not be changed.
-func (m Message) Body() [][]byte {
-	parts := make([][]byte, 0, len(m.buffers))
+func (m Message) Body() [][]byte { return m.appendBody(make([][]byte, 0, len(m.buffers))) }
+
+func (m Message) appendBody(parts [][]byte) [][]byte {
 	for _, b := range m.buffers {
 		if len(b) > 0 {
 			parts = append(parts, b)
@@ -206,7 +207,11 @@ func (m Message) Body() [][]byte {
 
 // Metadata returns the flatbuffer that describes [Message.Body].
 func (m Message) Metadata() []byte {
-	b := flatbuffers.NewBuilder(160 + 16*(len(m.nodes)+len(m.buffers)))
+	return m.buildMetadata(flatbuffers.NewBuilder(160 + 16*(len(m.nodes)+len(m.buffers))))
+}
+
+// buildMetadata takes an empty builder, whose memory the result has.
+func (m Message) buildMetadata(b *flatbuffers.Builder) []byte {
 	b.StartVector(16, len(m.nodes), 8)
 	for _, n := range slices.Backward(m.nodes) {
 		b.PlaceInt64(n.nulls)
