@@ -154,6 +154,7 @@ func (n *tableStage) openTableService(context.Context) error {
 		options.Admit = n.backlogs.AdmitRows
 	}
 	options.LargeRowsBytes = n.memory.Bytes(memplan.LargeRows)
+	options.Parsing = n.memory.Counted(memplan.Filters)
 	options.Statistics = logstats.Options{MemoryBytes: n.memory.Bytes(memplan.Statistics), DiskBytes: statisticsDiskBytes, Log: n.log}
 	options.Statistics.Failures = n.env.Failures
 	if datadir.OnHost(c.FS, c.DataDir) {

@@ -15,10 +15,11 @@ from functools import partial
 from typing import Any
 
 import adbc_driver_flightsql.dbapi as adbc
+import duckdb
 import psycopg
 import pyarrow as pa
 import tidemark
-from sql_tables import COMMON, RARE, random_rows, sync
+from sql_tables import COMMON, IN_REFERENCE, RARE, keep, random_rows, sync
 
 HTTP, SEED, COUNT = sys.argv[1:4]
 del sys.argv[1:4]
@@ -66,7 +67,7 @@ class Case(unittest.TestCase):
         return self.session.execute(query.encode(), values or None).fetchall()
 
 
-class OrderTest(Case):
+class ComparingCase(Case):
     """DuckDB 1 turns -0.0 into 0.0 in some sorts, so those count as equal."""
 
     def by_postgres(self, query: str, values: tuple[Any, ...]) -> Any:
@@ -99,6 +100,8 @@ class OrderTest(Case):
         self.assertEqual(answer, ask(query.replace("select", "select all"), values), f"{query} with seed {SEED}")
         return True
 
+
+class OrderTest(ComparingCase):
     def test_generated_selections_have_the_rows_names_types_and_warnings_of_a_worker(self) -> None:
         r = random.Random(SEED)
         tables: dict[str, dict[str, Any]] = {"log": {}, "keyed": {"primary_key": "id"}, "lake": {"lake": True}}
@@ -149,6 +152,106 @@ class OrderTest(Case):
         for n in range(3):
             self.db.write(self.name, {"id": range(3000), "n": [n] * 3000}, primary_key="id")
         self.assertTrue(self.compare(self.by_postgres, f"select * from {self.name} order by id desc limit 3"))
+
+
+class KeyTest(ComparingCase):
+    """Its tables have too many buckets to be small."""
+
+    KEYS = sorted(COLUMNS.keys() - {"single", "real_number", "half", "numbers", "counts", "place", "span", "document"})
+
+    def without_worker(self, ask: Callable[[], Any], why: str) -> Any:
+        before = metric("requests_total|cache_hits_total")
+        answer = ask()
+        self.assertEqual(metric("requests_total|cache_hits_total"), before, why)
+        return answer
+
+    def test_pages_and_extremes_are_in_the_order_of_duckdb_for_every_type_of_key(self) -> None:
+        r = random.Random(SEED)
+        reference = self.enterContext(duckdb.connect())
+        for number, key in enumerate(self.KEYS):
+            table, pool = f"{self.name}_{number}", COLUMNS[key]
+            picks = r.sample(range(len(pool) * 8), len(pool) * 5)
+            rows = pa.table({"k": pool.take([pick // 8 for pick in picks]), "j": [pick % 8 - 4 for pick in picks], "n": picks})
+            self.db.write(table, rows, primary_key=["k", "j"], buckets=17)
+            keep(reference, table, rows.set_column(0, "k", rows["k"].cast(IN_REFERENCE.get(key, pool.type))))
+            self.session.execute(f"set postgres_semantics = {r.choice(['on', 'off'])}".encode())
+            for direction in "asc", "desc":
+                where = r.choice(["", "where j > -2", "where n < 30 or j = 0"])
+                query = f"select n from {table} {where} order by k {direction}, j {direction} limit {r.randint(1, 9)} offset {r.randrange(20)}"
+                with self.subTest(key, query=query, seed=SEED):
+                    self.assertEqual(self.without_worker(partial(self.rows, query), query), reference.sql(query).fetchall())
+            for query in f"select min(k), max(t.k) as last from {table} t", f"select max(k) from {table} where j = 9":
+                with self.subTest(key, query=query):
+                    self.assertTrue(self.compare(self.values_by_postgres, query))
+
+    def values_by_postgres(self, query: str, values: tuple[Any, ...]) -> Any:
+        return self.by_postgres(query, values)[:2]
+
+    def test_paging_by_the_last_key_visits_every_row_once(self) -> None:
+        r = random.Random(SEED)
+        keys: dict[str, list[Any]] = {
+            "bigint": r.sample(range(-500, 500), 50),
+            "uuid": [uuid.UUID(int=r.getrandbits(128)) for _ in range(50)],
+            "text": list({"".join(r.choices("aB é'", k=r.randrange(6))) for _ in range(50)}),
+        }
+        for kind, values in keys.items():
+            table = self.name + kind
+            column = pa.array([each.bytes for each in values], pa.uuid()) if kind == "uuid" else values
+            rows = pa.table({"shop": [1] * len(values), "id": column, "tags": [[1]] * len(values)})
+            self.db.write(table, rows, primary_key=["shop", "id"], buckets=17)
+            cursors = [self.session.cursor(), self.session.cursor(binary=True), psycopg.ClientCursor(self.session)]
+            for semantics, operator, direction in ("on", ">", "asc"), ("off", "<", "desc"):
+                self.session.execute(f"set postgres_semantics = {semantics}".encode())
+                expected = sorted(values, reverse=direction == "desc")
+                found = expected[:1]
+                window = r.choice(["limit %s", "limit %s::integer offset 0", "offset 0 rows fetch first %s rows only"])
+                query = f"select * from {table} where shop = 1 and id {operator} %s order by id {direction} {window}"
+                while page := self.without_worker(lambda: r.choice(cursors).execute(query.encode(), (found[-1], 7)).fetchall(), query):  # noqa: B023
+                    found += [key for _, key, _ in page]
+                self.assertEqual(found, expected)
+
+    def test_flight_gets_the_names_of_duckdb_and_numbers_in_text_a_warning(self) -> None:
+        self.db.write(self.name, {"key": ["9", "10", "11"]}, primary_key="key", buckets=17)
+        query = f"select max(key), min(t.key) from {self.name} t"
+        schema, values = self.by_flight(query, ())
+        self.assertTrue(schema.startswith('max("key"): string\nmin(t."key"): string'), schema)
+        self.assertEqual(["".join(each.split()) for each in values], ['["9"]', '["10"]'])
+        self.assertIn("is compared as text", schema)
+        self.assertTrue(self.compare(self.by_flight, f"select * from {self.name} where key > ? order by key limit 2", ("a",)))  # no rows
+        self.assertTrue(self.compare(self.by_postgres, query))
+        self.assertIn("is compared as text", str(self.notices))
+
+    def test_lists_of_keys_need_no_worker_in_any_spelling(self) -> None:
+        names = ["", "a,b", 'q"\\', "NULL", "e f"]
+        ids = [uuid.UUID(int=n << 125) for n in range(5)]
+        rows = {"id": range(-1, 4), "name": names, "uid": pa.array([each.bytes for each in ids], pa.uuid())}
+        self.db.write(self.name, rows, primary_key="id")
+        constants = [
+            "id = any(array[-1, 2, 9])", "id = ANY (ARRAY[-1,2]::bigint[])", "id = any('{-1, 2,NULL}')", "id = any(('{\"-1\",\"2\"}'::int8[]))",
+            "id = any(cast(array[-1, 2] as int[]))", "id in (select unnest(array[-1, 2]))", "id in (('-1'::int8), ('2'::int8))",
+            f"uid in ('{ids[0]}', '{ids[3]}')", "name = any(array['', 'NULL'])", "not id = any('{}') and id in (-1, 2)",
+        ]  # fmt: skip
+        cases: list[tuple[str, tuple[Any, ...]]] = [(where, ()) for where in constants]
+        for column, kind, wanted in ("id", "bigint", [-1, 2]), ("name", "varchar", ["", "NULL"]), ("uid", "uuid", ids[::3]):
+            lists = ["= any(%s)", f"= any(%s::{kind}[])", f"= any(cast(%s as {kind}[]))", f"in (select unnest(%s::{kind}[]))"]
+            cases += [(f"{column} {each}", (wanted,)) for each in lists]
+            cases += [(f"{column} {each}", tuple(wanted)) for each in ("in (%s, %s)", f"in (%s::{kind}, %s::{kind})", "= any(array[%s, %s])")]
+        cases.append(("not name = any(%s)", ([names[1], names[2], names[4]],)))
+        for semantics in "on", "off":
+            self.session.execute(f"set postgres_semantics = {semantics}".encode())
+            for where, values in cases:
+                query = f"select id from {self.name} where {where}"
+                asks = [query, query.replace("%s", "%b"), query.replace("%s", "%t")]
+                asks.append(psycopg.ClientCursor(self.session).mogrify(query, values or None))
+                for number, text in enumerate(asks):
+                    with self.subTest(text, semantics=semantics):
+                        found = self.without_worker(partial(self.rows, text, *values[: len(values) * (number < 3)]), text)
+                        self.assertEqual(sorted(found), [(-1,), (2,)])
+        self.assertTrue(self.compare(self.by_flight, f"select id from {self.name} where id = any(?) order by id limit 9", ([2, -1],)))
+        for where in "id = any(%s)", "id = any(%s::bigint[])", "id = any(array[-1, 2]) and id = any(%s)":  # in a worker
+            self.assertEqual(self.rows(f"select sum(id), count(*) from {self.name} where {where}", [2, None, -1]), [(1, 2)])
+        self.assertEqual(self.rows(f"select id from {self.name} where id = any(array[1.6]::int[])"), [(2,)])
+        self.assertEqual(self.rows(f"select id from {self.name} where not id = any(%s::int[])", None), [])
 
 
 class CacheTest(Case):

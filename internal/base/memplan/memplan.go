@@ -96,6 +96,10 @@ var (
 // It counts against the pool, but does not wait for it.
 var LargeRows = Share{divisor: 4}
 
+// Filters is for parsing the filters and queries above 4 KiB. It counts against the pool, but does not wait for it, since its users
+// may hold some of that.
+var Filters = Share{divisor: 8}
+
 // FlightWindow is what each Flight call may hold of a message that waits. It is in no sum, since calls are not counted.
 var FlightWindow = Share{divisor: 4096, least: 64 * kib, most: 4 * mib, unlimited: mib}
 

@@ -16,8 +16,16 @@ type runCursor struct {
 	entry          entry // of rest[0]
 }
 
+func (c *runCursor) shows(at position) bool { return c.oldest <= at && at <= c.newest }
+
+// countBelow returns the number of the run's entries whose keys are below key.
+func (c *runCursor) countBelow(key []byte) int {
+	n, _ := slices.BinarySearchFunc(c.all, key, func(at position, key []byte) int { return bytes.Compare(c.pages.entry(at).key, key) })
+	return n
+}
+
 func (c *runCursor) moveTo(rest []position) {
-	for len(rest) > 0 && (rest[0] < c.oldest || rest[0] > c.newest) {
+	for len(rest) > 0 && !c.shows(rest[0]) {
 		rest = rest[1:]
 	}
 	c.rest = rest
@@ -45,10 +53,35 @@ func (c *bufferCursor) include(v bufferView, from int) {
 func (c *bufferCursor) seek(key []byte) {
 	for i := range c.runs {
 		r := &c.runs[i]
-		first, _ := slices.BinarySearchFunc(r.all, key, func(at position, key []byte) int { return bytes.Compare(r.pages.entry(at).key, key) })
-		r.moveTo(r.all[first:])
+		r.moveTo(r.all[r.countBelow(key):])
 	}
 	c.pickLeast()
+}
+
+// seekBelow moves to the last key that is below key, or to the last of all if that is nil.
+func (c *bufferCursor) seekBelow(key []byte) {
+	var last []byte
+	c.valid = false
+	for i := range c.runs {
+		r := &c.runs[i]
+		below := r.all
+		if key != nil {
+			below = r.all[:r.countBelow(key)]
+		}
+		for _, at := range slices.Backward(below) {
+			if !r.shows(at) {
+				continue
+			}
+			if found := r.pages.entry(at).key; !c.valid || bytes.Compare(found, last) > 0 {
+				last = found
+				c.valid = true
+			}
+			break
+		}
+	}
+	if c.valid {
+		c.seek(last) // which finds its newest entry
+	}
 }
 
 func (c *bufferCursor) next() {
@@ -84,12 +117,14 @@ func (r *rowStore) currentRows() rowSource {
 	return rowSource{files: r.db.pebble, buffered: r.frozen.appendView(r.active.appendView(nil))}
 }
 
-// iterator reads the stored values of a [rowSource] in the order of their keys. Its methods are those of Pebble's.
+// iterator reads the stored values of a [rowSource] in the order of their keys. Its methods are those of Pebble's, except
+// that Next descends after SeekLT.
 type iterator struct {
 	files    *pebble.Iterator
 	buffered bufferCursor
-	// order compares the buffered key with that of the files. It is positive if the current value is in the files.
-	order int
+	// order is positive if the key of the files comes before the buffered one, so that the current value is in the files.
+	order      int
+	descending bool
 }
 
 // iterate calls f with an iterator, whose errors fail the tablet. It calls source under r.applying.
@@ -116,6 +151,7 @@ func (r *rowStore) iterateFrom(source rowSource, pinned func(), f func(*iterator
 func (it *iterator) First() bool { return it.SeekGE(nil) }
 
 func (it *iterator) SeekGE(key []byte) bool {
+	it.descending = false
 	if len(key) > 0 {
 		it.files.SeekGE(key)
 	} else { // with the race detector, Pebble panics on a seek to the empty key
@@ -125,16 +161,32 @@ func (it *iterator) SeekGE(key []byte) bool {
 	return it.skipDeleted()
 }
 
+// SeekLT takes nil for a key above all.
+func (it *iterator) SeekLT(key []byte) bool {
+	it.descending = true
+	if key != nil {
+		it.files.SeekLT(key)
+	} else {
+		it.files.Last()
+	}
+	it.buffered.seekBelow(key)
+	return it.skipDeleted()
+}
+
 func (it *iterator) Next() bool {
 	it.advance()
 	return it.skipDeleted()
 }
 
 func (it *iterator) advance() {
-	if it.order >= 0 {
+	if it.order >= 0 && it.descending {
+		it.files.Prev()
+	} else if it.order >= 0 {
 		it.files.Next()
 	}
-	if it.order <= 0 {
+	if it.order <= 0 && it.descending {
+		it.buffered.seekBelow(it.buffered.entry.key)
+	} else if it.order <= 0 {
 		it.buffered.next()
 	}
 }
@@ -143,6 +195,8 @@ func (it *iterator) advance() {
 func (it *iterator) skipDeleted() bool {
 	for it.buffered.valid {
 		switch {
+		case it.files.Valid() && it.descending:
+			it.order = bytes.Compare(it.files.Key(), it.buffered.entry.key)
 		case it.files.Valid():
 			it.order = bytes.Compare(it.buffered.entry.key, it.files.Key())
 		case it.files.Error() != nil:

@@ -174,8 +174,11 @@ type Scan struct {
 	versions []arrowcast.Version
 	source   *rowSource // with a snapshot of Pebble; a flush replaces it by an equal one
 	count    rowCount
-	ranges   []filter.KeyRange // that are still to be read
-	deleted  bool              // see [Scan.OnlyDeleted]
+	// The keys that are still to be read are those in both ranges and rest. Other scans may share ranges.
+	ranges     []filter.KeyRange
+	rest       filter.KeyRange
+	descending bool
+	deleted    bool // see [Scan.OnlyDeleted]
 }
 
 // Scan starts a scan, which the caller must close.
@@ -204,28 +207,56 @@ func (r *rowStore) endScan(s *Scan) error {
 	return r.life.fail(s.source.files.Close())
 }
 
-// Restrict makes the scan read only some ascending, disjoint ranges of keys, and takes the slice. Call it before Next.
+// Restrict makes the scan read only some ascending, disjoint ranges of keys. It keeps the slice, but does not change it. Call it before Next.
 func (s *Scan) Restrict(ranges []filter.KeyRange) { s.ranges = ranges }
+
+// Descend makes the scan begin with its greatest key. Call it before Next, and do not split the scan.
+func (s *Scan) Descend() { s.descending = true }
 
 // each passes the next stored keys and values to add for as long as more reports true.
 func (s *Scan) each(more func() bool, add func(key, value []byte) error) error {
 	return s.store.life.use(func() error {
 		return s.store.iterate(func() rowSource { return *s.source }, func(it *iterator) error {
-			for ; len(s.ranges) > 0 && it.Error() == nil; s.ranges = s.ranges[1:] {
-				r := &s.ranges[0]
-				for ok := it.SeekGE(r.From); ok && (r.To == nil || bytes.Compare(it.Key(), r.To) < 0); ok = it.Next() {
+			for len(s.ranges) > 0 {
+				r, ok := s.seekNextRange(it)
+				for ; ok && hasKey(r, it.Key()); ok = it.Next() {
 					if !more() {
-						r.From = bytes.Clone(it.Key())
+						s.skipTo(it.Key())
 						return nil
 					}
 					if err := add(it.Key(), it.Value()); err != nil {
 						return err
 					}
 				}
+				if ok && hasKey(s.rest, it.Key()) { // a bucket lacks most keys of a long list, and need not seek those
+					s.skipTo(it.Key())
+				} else {
+					s.ranges = nil
+				}
 			}
 			return nil
 		})
 	})
+}
+
+// seekNextRange returns the next range, and moves to the first key from its beginning on, if there is one.
+func (s *Scan) seekNextRange(it *iterator) (_ filter.KeyRange, found bool) {
+	if s.descending {
+		r := intersect(s.ranges[len(s.ranges)-1], s.rest)
+		return r, it.SeekLT(r.To)
+	}
+	r := intersect(s.ranges[0], s.rest)
+	return r, it.SeekGE(r.From)
+}
+
+// skipTo makes a key the first that may still be read.
+func (s *Scan) skipTo(key []byte) {
+	if s.descending {
+		s.rest.To = append(bytes.Clone(key), 0)
+	} else {
+		s.rest.From = bytes.Clone(key)
+	}
+	s.ranges = overlapping(s.ranges, s.rest)
 }
 
 // Next returns up to limit further rows, and none at the end.

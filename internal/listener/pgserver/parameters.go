@@ -17,10 +17,18 @@ var errTooLong = errorf("54000", "the statement has more than %d bytes with the 
 // castAt returns the type and the length of a cast that begins t, or zeros if there is none to a type of package pgtypes. One with a
 // precision does not count, since it changes a value.
 func castAt(t tokens) (oid uint32, length int) {
-	rest := t
-	if !rest.take("::") {
+	if !t.take("::") {
 		return 0, 0
 	}
+	if oid, length = typeAt(t); oid == 0 {
+		return 0, 0
+	}
+	return oid, 1 + length
+}
+
+// typeAt is [castAt] for the name of the type.
+func typeAt(t tokens) (oid uint32, length int) {
+	rest := t
 	rest.take("pg_catalog", ".")
 	name := rest.next().value()
 	for _, words := range [][]string{{"precision"}, {"varying"}, {"with", "time", "zone"}, {"without", "time", "zone"}} {

@@ -113,14 +113,12 @@ func (c *session) describeQuery(ctx context.Context, st *statement) (*arrow.Sche
 		return c.describeCancellation(ctx, q, st)
 	}
 	st.lookup = nil // its columns may be out of date
-	s, err := c.selectionOf(ctx, st)
+	s, err := c.selectionOf(ctx, st, nil)
 	if err != nil {
 		return nil, err
 	}
-	if s != nil && (!s.IsOrdered() || !st.hasUntypedParameters()) { // a worker may infer other types
-		for i, n := range s.numbers {
-			st.parameters[n] = cmp.Or(st.parameters[n], pgtypes.Of(s.Parameters().Field(i)).OID)
-		}
+	if s != nil && (!s.IsOrdered() || s.IsByKeyOrder() || !st.hasUntypedParameters()) { // a worker may infer other types
+		s.inferTypes(st.parameters)
 		return s.Result(), nil
 	}
 	request, err := c.request(ctx, st.tokens, describedParameters(st.parameters))

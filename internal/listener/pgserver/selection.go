@@ -1,6 +1,7 @@
 package pgserver
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
@@ -20,14 +22,13 @@ import (
 // selection is a query that needs no worker.
 type selection struct {
 	*sqlserver.Selection
-	// numbers has the index of the parameter for each field.
-	numbers    []int
+	plainQuery
 	builder    *array.RecordBuilder
 	searchPath []string // for which it was made
 }
 
-// selectionOf returns nil, and no error, for a query that needs a worker.
-func (c *session) selectionOf(ctx context.Context, st *statement) (_ *selection, err error) {
+// selectionOf returns nil, and no error, for a query that needs a worker. It takes no values for one that is only described.
+func (c *session) selectionOf(ctx context.Context, st *statement, values []pgtypes.Value) (_ *selection, err error) {
 	if st.lookup != nil && slices.Equal(st.lookup.searchPath, c.settings.searchPath) {
 		return st.lookup, nil
 	}
@@ -39,38 +40,44 @@ func (c *session) selectionOf(ctx context.Context, st *statement) (_ *selection,
 	if err != nil {
 		return nil, err
 	}
-	s := &selection{searchPath: c.settings.searchPath}
-	var plain tokens
-	for i := 0; i < len(qualified); i++ {
-		t := qualified[i]
-		if t.kind == parameterToken {
-			s.numbers = append(s.numbers, t.number())
-			if oid, length := castAt(qualified[i+1:]); oid == st.parameters[t.number()] && !isText(oid) {
-				i += length
-			}
-			t = token{text: "?", gap: t.gap}
-		}
-		plain = append(plain, t)
+	s := &selection{plainQuery: plainQueryOf(qualified, values), searchPath: c.settings.searchPath}
+	if slices.ContainsFunc(s.counts, func(a argument) bool { return !a.fits(pgtype.Int8OID, st.parameters) }) {
+		return nil, nil
 	}
-	s.Selection, err = c.server.o.SQL.Select(ctx, plain.String())
+	s.Selection, err = c.server.o.SQL.Select(ctx, s.tokens.String())
 	if s.Selection == nil {
 		return nil, err
 	}
-	if len(s.numbers) != s.Parameters().NumFields() {
+	if len(s.arguments) != s.Parameters().NumFields() {
 		return nil, nil
 	}
 	for i, field := range s.Parameters().Fields() {
-		if !pgtypes.Comparable(st.parameters[s.numbers[i]], pgtypes.Of(field).OID) {
+		if !s.arguments[i].fits(pgtypes.Of(field).OID, st.parameters) {
 			return nil, nil
 		}
 	}
 	s.builder = array.NewRecordBuilder(memory.DefaultAllocator, s.Parameters())
-	if s.IsLookup() {
+	if s.IsLookup() && len(s.counts) == 0 {
 		st.lookup = s
-	} else if s.HasFilter() && c.settings.zone != time.UTC && slices.ContainsFunc(plain, dependsOnZone) {
+	} else if s.HasFilter() && c.settings.zone != time.UTC && slices.ContainsFunc(s.tokens, dependsOnZone) {
 		return nil, nil
 	}
 	return s, nil
+}
+
+// inferTypes gives a type to the parameters that have none.
+func (s *selection) inferTypes(parameters []uint32) {
+	infer := func(a argument, oid uint32) {
+		if a.isParameter() {
+			parameters[a.number] = cmp.Or(parameters[a.number], a.cast, oid)
+		}
+	}
+	for i, a := range s.arguments {
+		infer(a, pgtypes.Of(s.Parameters().Field(i)).OID)
+	}
+	for _, a := range s.counts {
+		infer(a, pgtype.Int8OID)
+	}
 }
 
 // dependsOnZone reports whether a token may be, or compute, a time without an offset.
@@ -80,8 +87,8 @@ func dependsOnZone(t token) bool {
 
 // row returns the values in the types of the columns that they are compared with, or nil if those cannot hold them.
 func (s *selection) row(values []pgtypes.Value) arrow.RecordBatch {
-	for i, n := range s.numbers {
-		if !values[n].AppendTo(s.builder.Field(i), s.Parameters().Field(i)) {
+	for i, a := range s.arguments {
+		if !a.value(values).AppendTo(s.builder.Field(i), s.Parameters().Field(i)) {
 			s.builder = array.NewRecordBuilder(memory.DefaultAllocator, s.Parameters())
 			return nil
 		}
@@ -105,7 +112,7 @@ func (c *session) startSelection(r *rows, st *statement, values []pgtypes.Value)
 		return false, nil
 	}
 	kept := st.lookup
-	s, err := c.selectionOf(r.call.ctx, st)
+	s, err := c.selectionOf(r.call.ctx, st, values)
 	if s == nil {
 		return false, err
 	}

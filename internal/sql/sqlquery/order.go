@@ -27,12 +27,52 @@ type SortKey struct {
 	NullsFirst, NullsLast bool
 }
 
-// IsOrdered reports whether the statement has ORDER BY.
-func (s *Statement) IsOrdered() bool { return len(s.order) > 0 }
+// IsOrdered reports whether the statement has ORDER BY, min or max.
+func (s *Statement) IsOrdered() bool { return len(s.order) > 0 || s.HasExtremes() }
+
+// HasExtremes reports whether the statement has min or max.
+func (s *Statement) HasExtremes() bool {
+	return slices.ContainsFunc(s.items, func(item itemSyntax) bool { return item.Extreme != "" })
+}
+
+// HasUnnamedExtremes reports whether some min or max has no alias. Its column then has PostgreSQL's name, and not DuckDB's.
+func (s *Statement) HasUnnamedExtremes() bool {
+	return slices.ContainsFunc(s.items, func(item itemSyntax) bool { return item.Extreme != "" && item.Alias.Name == "" })
+}
+
+// extremeKeys returns for each column of the result the order in which its value is the first.
+func (s *Statement) extremeKeys(table *arrow.Schema, p *Projection) ([]SortKey, error) {
+	isOther := func(item itemSyntax) bool { return item.Extreme == "" }
+	if len(s.items) > maxSortKeys || slices.ContainsFunc(s.items, isOther) || len(s.order) > 0 || hasAmbiguousName(table) {
+		return nil, ErrOrder
+	}
+	keys := make([]SortKey, len(s.items))
+	for i, item := range s.items {
+		keys[i] = SortKey{Column: p.outputs[i].column, IsDescending: strings.EqualFold(item.Extreme, "max"), NullsLast: true}
+	}
+	return keys, nil
+}
+
+// KeyOrder reports whether rows that are in the order of a primary key, or in the opposite one, are also in that of some sort keys.
+// The fixed columns have one value in all those rows.
+func KeyOrder(keys []SortKey, primaryKey, fixed []string) (isDescending, ok bool) {
+	keys = slices.DeleteFunc(slices.Clone(keys), func(key SortKey) bool { return slices.Contains(fixed, key.Column) })
+	varying := slices.DeleteFunc(slices.Clone(primaryKey), func(name string) bool { return slices.Contains(fixed, name) })
+	for i, key := range keys[:min(len(keys), len(varying))] { // no rows tie in the whole primary key
+		if key.Column != varying[i] || key.IsDescending != keys[0].IsDescending {
+			return false, false
+		}
+	}
+	return len(keys) > 0 && keys[0].IsDescending, len(primaryKey) > 0
+}
 
 // SortKeys resolves ORDER BY against a table and the result of [Statement.Project]. It refuses the statements for which DuckDB may
-// choose other columns, or give them other names.
+// choose other columns, or give them other names. A statement with min or max has a key for each column of the result, by which that
+// column's value comes first.
 func (s *Statement) SortKeys(table *arrow.Schema, p *Projection) ([]SortKey, error) {
+	if s.HasExtremes() {
+		return s.extremeKeys(table, p)
+	}
 	isComputed := func(o output) bool { return !o.isColumn }
 	if len(s.order) > maxSortKeys || slices.ContainsFunc(p.outputs, isComputed) || hasAmbiguousName(table) || hasAmbiguousName(p.Schema) {
 		return nil, ErrOrder

@@ -24,8 +24,8 @@ const Supported = "The server itself runs only SELECT columns | count(*) FROM ta
 // ErrInvalid is wrapped by every error of this package that does not wrap [filter.ErrInvalid].
 var ErrInvalid = errors.New("invalid query")
 
-// ErrOrder refuses an ORDER BY or OFFSET that needs a worker.
-var ErrOrder = invalid("%s, and simple cases of ORDER BY on small tables", Supported)
+// ErrOrder refuses an ORDER BY, OFFSET, min or max that needs a worker.
+var ErrOrder = invalid("%s, and simple cases of ORDER BY, min and max on small tables or by the primary key", Supported)
 
 func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
@@ -36,7 +36,8 @@ type selectSyntax struct {
 	From   *fromSyntax  `parser:"('FROM' @@)?"`
 	Order  []keySyntax  `parser:"('ORDER' 'BY' @@ (',' @@)*)?"`
 	Limit  string       `parser:"('LIMIT' @Number)?"`
-	Offset string       `parser:"('OFFSET' @Number)? ';'?"`
+	Offset string       `parser:"('OFFSET' @Number ('ROW' | 'ROWS')?)?"`
+	Fetch  string       `parser:"('FETCH' ('FIRST' | 'NEXT') @Number ('ROW' | 'ROWS') 'ONLY')? ';'?"`
 }
 
 type keySyntax struct {
@@ -48,10 +49,13 @@ type keySyntax struct {
 }
 
 type itemSyntax struct {
-	Count  bool        `parser:"( @('COUNT' '(' ('*' | '1') ')')"`
-	Number string      `parser:"| @Number"`
-	Path   []string    `parser:"| @'*' | (?! 'DISTINCT' | 'ALL' | 'FROM' | 'NULL' | 'TRUE' | 'FALSE' | 'NOT') @(Ident | Quoted) ('.' @(Ident | Quoted | '*'))* )"`
-	Alias  aliasSyntax `parser:"@@?"`
+	Count bool `parser:"( @('COUNT' '(' ('*' | '1') ')')"`
+	// Extreme is the function, and Argument its column.
+	Extreme  string      `parser:"| (?= ('MIN' | 'MAX') '(') @('MIN' | 'MAX') '('"`
+	Argument []string    `parser:"  (?! 'DISTINCT' | 'ALL' | 'NULL' | 'TRUE' | 'FALSE' | 'NOT') @(Ident | Quoted) ('.' @(Ident | Quoted))* ')'"`
+	Number   string      `parser:"| @Number"`
+	Path     []string    `parser:"| @'*' | (?! 'DISTINCT' | 'ALL' | 'FROM' | 'NULL' | 'TRUE' | 'FALSE' | 'NOT') @(Ident | Quoted) ('.' @(Ident | Quoted | '*'))* )"`
+	Alias    aliasSyntax `parser:"@@?"`
 }
 
 type fromSyntax struct {
@@ -109,16 +113,19 @@ func Parse(text string) (*Statement, error) {
 		return nil, err
 	}
 	s := &Statement{items: syntax.Items, order: syntax.Order}
-	if syntax.Limit != "" {
-		limit, err := strconv.ParseInt(syntax.Limit, 10, 64)
+	if syntax.Limit != "" && syntax.Fetch != "" {
+		return nil, invalid("it has both LIMIT and FETCH")
+	}
+	if count := syntax.Limit + syntax.Fetch; count != "" {
+		limit, err := strconv.ParseInt(count, 10, 64)
 		if err != nil || limit < 0 {
-			return nil, invalid("LIMIT takes a whole number, not %.40s", syntax.Limit)
+			return nil, invalid("LIMIT takes a whole number, not %.40s", count)
 		}
 		s.Limit = &limit
 	}
 	if syntax.Offset != "" {
 		s.Offset, err = strconv.ParseInt(syntax.Offset, 10, 64)
-		if err != nil || s.Offset < 0 || !s.IsOrdered() {
+		if err != nil || s.Offset < 0 || (s.Offset > 0 && len(s.order) == 0) {
 			return nil, ErrOrder
 		}
 	}

@@ -90,8 +90,15 @@ func (s *Statement) resolve(p *Projection, item itemSyntax, table *arrow.Schema)
 		p.outputs = append(p.outputs, output{constant: constant})
 		return []arrow.Field{{Name: item.Number, Type: arrow.PrimitiveTypes.Int64}}, nil
 	}
-	fields, err := s.columns(item.Path, table)
-	for _, f := range fields {
+	path := item.Path
+	if item.Extreme != "" {
+		path = item.Argument
+	}
+	fields, err := s.columns(path, table)
+	for i, f := range fields {
+		if item.Extreme != "" {
+			fields[i].Name = strings.ToLower(item.Extreme)
+		}
 		p.outputs = append(p.outputs, output{column: f.Name, isColumn: true})
 		if !slices.Contains(p.Columns, f.Name) {
 			p.Columns = append(p.Columns, f.Name)
@@ -116,7 +123,7 @@ func (s *Statement) columns(path []string, table *arrow.Schema) ([]arrow.Field, 
 	}
 	name := filter.Unquote(path[0])
 	if exact, ok := table.FieldsByName(name); ok {
-		return exact, nil
+		return slices.Clone(exact), nil
 	}
 	similar := slices.DeleteFunc(table.Fields(), func(f arrow.Field) bool { return !strings.EqualFold(f.Name, name) })
 	if len(similar) != 1 {

@@ -55,7 +55,7 @@ func TestStatementsNameTheirTableColumnsAndFilter(t *testing.T) {
 
 func TestOtherSQLIsRefusedWithWhatIsSupported(t *testing.T) {
 	for _, text := range []string{
-		"", "select", "select distinct id from t", "select id from t order by all", "select id from t group by id", "select max(id) from t",
+		"", "select", "select distinct id from t", "select id from t order by all", "select id from t group by id", "select max(id + 1) from t",
 		"select id, count(*) from t", "select * from t join u using (id)", "select * from t, u", "select * from (select 1) x",
 		"select id + 1 from t", "select * from t limit 1 offset 1", "select * from t where id = 1 order by id + 1", "select * from t where",
 		"select * from t where lower(name) = 'a'", "select * from t where id in (select 1)", "select * from t union select * from u",
@@ -107,6 +107,9 @@ func TestSortKeysPreferTheNamesOfTheResultAndDoubtfulOnesAreRefused(t *testing.T
 		"select id from t order by 1.0":                               nil,
 		"select id from t order by user.id":                           nil,
 		"select id, name as ID from t order by id":                    nil,
+		"select min(t.id), MAX(name) n from t":                        {{Column: "id", NullsLast: true}, {Column: "Name", IsDescending: true, NullsLast: true}},
+		"select min(id), name from t":                                 nil,
+		"select min(id) from t limit 1 offset 0":                      {{Column: "id", NullsLast: true}},
 		"select count(*) from t order by 1":                           nil,
 	} {
 		s, p, err := project(text)
@@ -114,6 +117,22 @@ func TestSortKeysPreferTheNamesOfTheResultAndDoubtfulOnesAreRefused(t *testing.T
 		keys, err := s.SortKeys(columns, p)
 		require.Equal(t, want, keys, text)
 		require.Equal(t, want == nil, errors.Is(err, ErrInvalid), text)
+	}
+}
+
+func TestAnOrderFollowsTheKeyIfItBeginsAsThatDoesApartFromFixedColumns(t *testing.T) {
+	for order, want := range map[string]string{
+		"a": "ascending", "a desc, c desc, x": "descending", "b desc, a, c": "ascending", "b": "ascending",
+		"c": "", "a, c desc": "", "a, x, c": "", "x": "",
+	} {
+		var keys []SortKey
+		for key := range strings.SplitSeq(order, ", ") {
+			column, isDescending := strings.CutSuffix(key, " desc")
+			keys = append(keys, SortKey{Column: column, IsDescending: isDescending})
+		}
+		isDescending, ok := KeyOrder(keys, []string{"a", "b", "c"}, []string{"b"})
+		require.Equal(t, want != "", ok, order)
+		require.Equal(t, want == "descending", isDescending, order)
 	}
 }
 

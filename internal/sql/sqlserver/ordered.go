@@ -15,11 +15,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// These bound the table that the server sorts, and the values that it reads of it.
+// These bound the table or the page that the server sorts, and the values that it keeps of it.
 const (
 	maxSortedRows  = 1 << 13
 	maxSortedBytes = 4 << 20
@@ -39,15 +40,18 @@ const (
 const nullsWarning = "DESC without NULLS FIRST or NULLS LAST puts nulls last here, and first in PostgreSQL. " +
 	"For PostgreSQL's meaning, SET postgres_semantics = on"
 
-var errNotSorted = errors.New("the table is large, or its columns have changed")
+var errNotSorted = errors.New("the rows are many or need a warning, or the table has changed")
 
-// ordered is a selection with ORDER BY. Whether the server or a worker answers it depends on the rows, so the server gives it the
-// names, types and warnings that a worker would. It leaves all errors to a worker.
+// ordered is a selection with ORDER BY, min or max. Whether the server or a worker answers it depends on the rows, so the server
+// gives it the names, types and warnings that a worker would. It leaves all errors to a worker.
 type ordered struct {
 	server    *Server
 	statement *statement // whose projection has a worker's types
 	keys      []sqlquery.SortKey
 	read      *arrow.Schema // the columns of the result and the keys, in those types
+	// isByKey means that only the first rows of each bucket are read, so the table may have any size. A column whose type in a
+	// worker the server does not produce then has its stored type.
+	isByKey bool
 }
 
 // orderedOf returns nil for a statement that needs a worker whatever its rows are.
@@ -63,6 +67,11 @@ func (s *Server) orderedOf(ctx context.Context, parsed *sqlquery.Statement) *ord
 	if err != nil {
 		return nil
 	}
+	o := &ordered{server: s, statement: st, keys: keys}
+	o.isByKey = o.followsKey()
+	if st.HasExtremes() && !o.isByKey {
+		return nil
+	}
 	columns := slices.Clone(st.projection.Columns)
 	for _, key := range keys {
 		if source, isText := st.textTypes[key.Column]; isText && (!source.KeepsOrder || source.Locale != "") {
@@ -74,14 +83,23 @@ func (s *Server) orderedOf(ctx context.Context, parsed *sqlquery.Statement) *ord
 	}
 	fields := make([]arrow.Field, len(columns))
 	for i, name := range columns {
-		fields[i] = arrow.Field{Name: name, Type: workerType(st.table.Field(st.table.FieldIndices(name)[0])), Nullable: true}
-		if fields[i].Type == nil {
+		stored := st.field(name)
+		fields[i] = arrow.Field{Name: name, Type: workerType(stored), Nullable: true}
+		if fields[i].Type == nil && !o.isByKey {
 			return nil
 		}
+		if fields[i].Type == nil {
+			fields[i].Type = stored.Type
+			fields[i].Metadata = stored.Metadata
+		}
 	}
-	read := arrow.NewSchema(fields, nil)
-	st.projection.Retype(read)
-	return &ordered{server: s, statement: st, keys: keys, read: read}
+	o.read = arrow.NewSchema(fields, nil)
+	st.projection.Retype(announced(ctx, o.read))
+	return o
+}
+
+func (st *statement) field(name string) arrow.Field {
+	return st.table.Field(st.table.FieldIndices(name)[0])
 }
 
 // workerType returns the type that every supported DuckDB gives a column, or nil if the server does not produce that.
@@ -123,7 +141,7 @@ func (o *ordered) boundFilter(values arrow.RecordBatch) string {
 		return ""
 	}
 	where, _ := o.statement.withValues(values)
-	if where == nil || len(where.String()) > filter.MaxBytes {
+	if where == nil {
 		return ""
 	}
 	return where.String()
@@ -138,7 +156,11 @@ func (o *ordered) resultFor(ctx context.Context, h handle) (arrow.RecordBatch, e
 	if hasSurplusValues || o.statement.bind(h) != nil {
 		return nil, nil
 	}
-	return o.result(ctx, o.statement.where, NullsLast)
+	rows, err := o.result(ctx, o.statement.where, NullsLast)
+	if rows == nil || !o.statement.HasUnnamedExtremes() {
+		return rows, err
+	}
+	return o.withDuckDBNames(ctx, h, rows), nil
 }
 
 // result returns nil if a worker must answer. where is the filter with the values of its parameters, or nil.
@@ -146,42 +168,84 @@ func (o *ordered) result(ctx context.Context, where *filter.Expr, nulls Descendi
 	st := o.statement
 	selection := flightrpc.Selection{Columns: arrowcast.Names(o.read)}
 	if where != nil {
-		if slices.ContainsFunc(where.Comparisons(), o.mayWarnOf) {
+		if !o.isByKey && slices.ContainsFunc(where.Comparisons(), o.mayWarnOf) {
 			return nil, nil
 		}
 		selection.Filter = where.String()
 	}
-	rows, err := o.readAll(ctx, selection)
+	plan, err := o.plan(ctx, selection)
 	if err != nil {
 		return nil, nil
 	}
-	keys := slices.Clone(o.keys)
-	meetsNull := false
-	for i, key := range keys {
-		if mayMisorderNumbers(key.Values(rows)) {
-			return nil, nil
-		}
-		if key.IsDescending && !key.NullsFirst && !key.NullsLast {
-			keys[i].NullsFirst = nulls == NullsFirst
-			meetsNull = meetsNull || key.Values(rows).NullN() > 0
-		}
+	var rows arrow.RecordBatch
+	var warnings []string
+	if st.HasExtremes() {
+		rows, warnings, err = o.extremes(ctx, plan)
+	} else {
+		rows, warnings, err = o.window(ctx, plan, nulls)
 	}
-	indices := sqlquery.Sort(rows, keys)
-	indices = indices[min(st.Offset, int64(len(indices))):]
-	if st.Limit != nil {
-		indices = indices[:min(*st.Limit, int64(len(indices)))]
-	}
-	rows, err = arrowcast.Take(rows, indices)
 	if err != nil {
 		return nil, nil
 	}
 	if err := o.server.tables.Feeds.CheckRead(ctx, st.Table, selection.Columns, selection.Filter); err != nil {
 		return nil, err
 	}
-	if meetsNull && nulls == NullsLastWithWarning {
-		warning.Add(ctx, nullsWarning)
+	warning.AddAll(ctx, warnings)
+	return rows, nil
+}
+
+// window returns the result of a statement with ORDER BY.
+func (o *ordered) window(ctx context.Context, plan *tableservice.Plan, nulls DescendingNulls) (rows arrow.RecordBatch, warnings []string, err error) {
+	st := o.statement
+	keys := slices.Clone(o.keys)
+	for i, key := range keys {
+		if leavesNullsOpen(key) {
+			keys[i].NullsFirst = nulls == NullsFirst
+		}
 	}
-	return st.projection.Apply(rows), nil
+	if o.isByKey {
+		rows, warnings, err = o.readFirst(ctx, plan, keys, st.Offset+*st.Limit)
+	} else {
+		rows, err = o.readAll(ctx, plan)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	meetsNull := func(key sqlquery.SortKey) bool { return leavesNullsOpen(key) && key.Values(rows).NullN() > 0 }
+	if nulls == NullsLastWithWarning && slices.ContainsFunc(o.keys, meetsNull) {
+		warnings = append(warnings, nullsWarning)
+	}
+	indices := sqlquery.Sort(rows, keys)
+	indices = indices[min(st.Offset, int64(len(indices))):]
+	if st.Limit != nil {
+		indices = indices[:min(*st.Limit, int64(len(indices)))]
+	}
+	if rows, err = o.take(rows, indices); err != nil {
+		return nil, nil, err
+	}
+	return st.projection.Apply(rows), warnings, nil
+}
+
+func leavesNullsOpen(key sqlquery.SortKey) bool {
+	return key.IsDescending && !key.NullsFirst && !key.NullsLast
+}
+
+// take returns some of the rows that were read, with the types of the result. The index -1 gives nulls.
+func (o *ordered) take(rows arrow.RecordBatch, indices []int32) (arrow.RecordBatch, error) {
+	rows, err := arrowcast.Take(rows, indices)
+	if err != nil {
+		return nil, err
+	}
+	fields := rows.Schema().Fields()
+	for i := range fields {
+		fields[i].Nullable = true
+	}
+	schema := arrow.NewSchema(fields, nil)
+	converter, err := arrowcast.ByName(schema, o.read)
+	if err != nil {
+		return nil, err
+	}
+	return converter.Convert(array.NewRecordBatch(schema, rows.Columns(), rows.NumRows()))
 }
 
 // mayWarnOf reports whether a worker may warn of a comparison, or refuse the values of its column.
@@ -194,7 +258,7 @@ func (o *ordered) mayWarnOf(c filter.Comparison) bool {
 
 // mayMisorderNumbers reports whether some text may be numbers that sort otherwise as text. A worker decides whether to warn of them.
 func mayMisorderNumbers(values arrow.Array) bool {
-	texts, isText := values.(*array.String)
+	texts, isText := values.(array.StringLike)
 	if !isText {
 		return false
 	}
@@ -213,46 +277,59 @@ func mayMisorderNumbers(values arrow.Array) bool {
 	return false
 }
 
-// readAll returns the matching rows of a small table.
-func (o *ordered) readAll(ctx context.Context, selection flightrpc.Selection) (arrow.RecordBatch, error) {
-	tables := o.server.tables
-	selection, err := o.server.atWholeTransactions(ctx, o.statement.Table, selection)
+// plan plans a read that has all rows of a statement or none.
+func (o *ordered) plan(ctx context.Context, selection flightrpc.Selection) (*tableservice.Plan, error) {
+	st, plans := o.statement, o.server.tables.Plans
+	selection, err := o.server.atWholeTransactions(ctx, st.Table, selection)
 	if err != nil {
 		return nil, err
 	}
-	plan, err := tables.Plans.Plan(ctx, o.statement.Table, selection)
+	plan, err := plans.Plan(ctx, st.Table, selection)
 	if err != nil {
 		return nil, err
 	}
-	if !plan.Table.Schema().Equal(o.statement.table) || !tables.Plans.IsSmall(ctx, plan.Table, maxSortedRows) {
+	if !plan.Table.Schema().Equal(st.table) || (!o.isByKey && !plans.IsSmall(ctx, plan.Table, maxSortedRows)) {
 		return nil, errNotSorted
 	}
-	if err := tables.Plans.Pin(ctx, plan); err != nil {
-		return nil, err
-	}
-	converter, err := arrowcast.ByName(plan.Schema, o.read)
-	if err != nil {
-		return nil, err
-	}
-	var parts []arrow.RecordBatch
-	var count int64
-	var size uint64
-	err = tables.Scans.Read(ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
-		count += rows.NumRows()
-		for _, column := range rows.Columns() {
-			size += column.Data().SizeInBytes()
-		}
-		if count > maxSortedRows || size > maxSortedBytes {
+	return plan, plans.Pin(ctx, plan)
+}
+
+// readAll returns the matching rows of a small table.
+func (o *ordered) readAll(ctx context.Context, plan *tableservice.Plan) (arrow.RecordBatch, error) {
+	var all collected
+	err := o.server.tables.Scans.Read(ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+		all.add(rows)
+		if all.isLarge() {
 			return errNotSorted
 		}
-		parts = append(parts, rows)
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return converter.Convert(arrowbatch.Concatenate(plan.Schema, parts))
+	rows := arrowbatch.Concatenate(plan.Schema, all.parts)
+	if slices.ContainsFunc(o.keys, func(key sqlquery.SortKey) bool { return mayMisorderNumbers(key.Values(rows)) }) {
+		return nil, errNotSorted
+	}
+	return rows, nil
 }
+
+// collected is rows that wait to be sorted.
+type collected struct {
+	parts []arrow.RecordBatch
+	rows  int64
+	bytes uint64
+}
+
+func (c *collected) add(rows arrow.RecordBatch) {
+	c.parts = append(c.parts, rows)
+	c.rows += rows.NumRows()
+	for _, column := range rows.Columns() {
+		c.bytes += column.Data().SizeInBytes()
+	}
+}
+
+func (c *collected) isLarge() bool { return c.rows > maxSortedRows || c.bytes > maxSortedBytes }
 
 // sendAsWorker sends a whole result in the caller's types.
 func sendAsWorker(ctx context.Context, rows arrow.RecordBatch, out Output) error {

@@ -23,7 +23,7 @@ import (
 type Selection struct {
 	server    *Server
 	statement *statement
-	ordered   *ordered // nil without ORDER BY
+	ordered   *ordered // nil without ORDER BY, min or max
 	// These mark their extension types, such as UUID.
 	result, parameters *arrow.Schema
 
@@ -55,10 +55,7 @@ func (s *Server) Select(ctx context.Context, query string) (*Selection, error) {
 	if order != nil || !st.isByEquality() {
 		return selection, nil
 	}
-	t, err := s.tables.Catalog.Definition(ctx, protocol.Named{Name: st.Table})
-	if err != nil {
-		return nil, err
-	}
+	t := st.definition
 	key := t.Options.PrimaryKey
 	if len(key) != len(st.parameters) || slices.ContainsFunc(key, func(name string) bool { return !selection.parameters.HasField(name) }) {
 		return selection, nil
@@ -164,7 +161,11 @@ func (s *Selection) Find(ctx context.Context, key arrow.RecordBatch) (arrow.Reco
 	return s.statement.projection.Apply(found.Rows), nil
 }
 
-// IsOrdered reports whether the statement has ORDER BY. Then [Selection.Sort] takes the place of [Selection.Bind].
+// IsByKeyOrder reports whether the statement is a page in the order of the primary key, or its min or max. Whether the server
+// answers it then does not depend on the size of the table.
+func (s *Selection) IsByKeyOrder() bool { return s.ordered != nil && s.ordered.isByKey }
+
+// IsOrdered reports whether the statement has ORDER BY, min or max. Then [Selection.Sort] takes the place of [Selection.Bind].
 func (s *Selection) IsOrdered() bool { return s.ordered != nil }
 
 // Sort returns the result for a row of [Selection.Parameters], or nil if those values or the table's rows need a worker.
@@ -182,7 +183,7 @@ func (st *statement) withValues(values arrow.RecordBatch) (_ *filter.Expr, ok bo
 		return nil, true
 	}
 	bound, err := st.where.Bind(values, 0)
-	if err != nil || st.MayDifferInDuckDB(st.table, bound) {
+	if err != nil || st.MayDifferInDuckDB(st.table, bound) || len(bound.String()) > filter.MaxBytes {
 		return nil, false
 	}
 	return bound, true

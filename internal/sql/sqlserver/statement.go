@@ -49,6 +49,7 @@ func parseHandle(text []byte) (h handle, err error) {
 // statement is a query that was checked against its table.
 type statement struct {
 	*sqlquery.Statement
+	definition *protocol.Table // nil without FROM
 	table      *arrow.Schema
 	where      *filter.Expr // may be nil, or have parameters
 	parameters []arrow.Field
@@ -72,6 +73,11 @@ func (s *Server) analyze(ctx context.Context, h handle) (*statement, *needsWorke
 	if err := sqlquery.CheckText(query); err != nil {
 		return nil, nil, classified(err)
 	}
+	release, err := s.tables.Filters.Reserve(ctx, query)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer release()
 	parsed, err := sqlquery.Parse(query)
 	if err != nil {
 		return nil, &needsWorker{reason: err}, nil
@@ -86,7 +92,7 @@ func (s *Server) analyze(ctx context.Context, h handle) (*statement, *needsWorke
 func (s *Server) check(ctx context.Context, parsed *sqlquery.Statement, h handle) (_ *statement, _ *needsWorker, err error) {
 	st := &statement{Statement: parsed, table: arrow.NewSchema(nil, nil)}
 	if parsed.Table != "" {
-		st.table, err = s.schemaOf(ctx, parsed.Table)
+		st.definition, err = s.tables.Catalog.Definition(ctx, protocol.Named{Name: parsed.Table})
 		if err != nil && duckDBView.MatchString(parsed.Table) {
 			return nil, &needsWorker{reason: err}, nil
 		}
@@ -100,6 +106,7 @@ func (s *Server) check(ctx context.Context, parsed *sqlquery.Statement, h handle
 			return nil, nil, tableservice.Errorf(tableservice.NotFound,
 				"the source of table %q was dropped; rename the table to query its last rows", protocol.FullName(parsed.Table))
 		}
+		st.table = st.definition.Schema()
 		columns := s.tables.Feeds.SQLColumns(parsed.Table)
 		st.Hidden = columns.Hidden
 		st.textTypes = columns.TextTypes

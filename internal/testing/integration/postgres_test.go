@@ -84,8 +84,10 @@ func TestPostgres_SelectionsNeedNoWorkerInAnyModeOfPgx(t *testing.T) {
 		}
 		require.Equal(t, "[[1]]", queryText(f.ctx, db, "select count(*) from t where name = $2 and id < $1", 3, "Ana"), mode)
 		require.Equal(t, "[[1]]", queryText(f.ctx, db, "select 1"), mode)
+		require.Equal(t, "[[3] [1]]", queryText(f.ctx, db, "select id from t where id = any($1) order by id desc limit $2", []int64{1, 3, 9}, 5), mode)
+		require.Equal(t, "[[1 3]]", queryText(f.ctx, db, "select min(id), max(id) from t"), mode)
 	}
-	_, err := f.db.Exec(f.ctx, "select max(id) from t")
+	_, err := f.db.Exec(f.ctx, "select sum(id) from t")
 	require.ErrorContains(t, err, "start it with --sql")
 	f.expect("select id from absent", "42P01", "select id from t where id = 1", "[[1]]", "select pg_advisory_unlock_all()", "[[]]")
 }

@@ -36,6 +36,15 @@ func WithExtensions(schema *arrow.Schema) *arrow.Schema {
 // IsExtension reports whether a table's column was created from an extension type.
 func IsExtension(f arrow.Field) bool { return f.Metadata.FindKey(keptExtension+"name") >= 0 }
 
+// ExtensionName returns that of a column's extension type, whether it is stored or announced, or "".
+func ExtensionName(f arrow.Field) string {
+	name, isAnnounced := f.Metadata.GetValue(arrowExtension + "name")
+	if !isAnnounced {
+		name, _ = f.Metadata.GetValue(keptExtension + "name")
+	}
+	return name
+}
+
 func renameKeys(metadata arrow.Metadata, from, to string) arrow.Metadata {
 	keys := slices.Clone(metadata.Keys())
 	for i, key := range keys {

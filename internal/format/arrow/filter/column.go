@@ -56,8 +56,7 @@ func resolve(o operand, schema *arrow.Schema) (column, error) {
 		if at < 0 {
 			return c, unknownColumn(o, c.path, name, fields)
 		}
-		extension, _ := fields[at].Metadata.GetValue("ARROW:extension:name")
-		c = column{append(c.path, fields[at].Name), domainOf(fields[at].Type), extension, c.isInMap}
+		c = column{append(c.path, fields[at].Name), domainOf(fields[at].Type), arrowcast.ExtensionName(fields[at]), c.isInMap}
 	}
 	return c, nil
 }

@@ -1,6 +1,10 @@
 package filter
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+)
 
 // Comparison is a test that compares a column with something else.
 type Comparison struct {
@@ -38,4 +42,33 @@ func (n node) appendComparisons(all []Comparison) []Comparison {
 		add(other, n.operands[0])
 	}
 	return all
+}
+
+// FixedColumns returns columns of a schema that have one value in all rows that match, because the filter equates them with a constant
+// or a parameter. e may be nil.
+func (e *Expr) FixedColumns(schema *arrow.Schema) []string {
+	if e == nil {
+		return nil
+	}
+	return e.root.appendFixedColumns(nil, schema)
+}
+
+func (n node) appendFixedColumns(names []string, schema *arrow.Schema) []string {
+	if n.op == opAnd {
+		for _, term := range n.terms {
+			names = term.appendFixedColumns(names, schema)
+		}
+	}
+	if n.op != "=" {
+		return names
+	}
+	for i, o := range n.operands {
+		if len(o.path) != 1 || n.operands[1-i].kind == columnOperand {
+			continue
+		}
+		if c, err := resolve(o, schema); err == nil {
+			names = append(names, c.path[0])
+		}
+	}
+	return names
 }

@@ -54,12 +54,7 @@ func (e *Expr) MayRoundConstants(schema *arrow.Schema) bool {
 
 // Qualifies reports whether a column of the filter has several parts, of which the first is a name in any case.
 func (e *Expr) Qualifies(name string) bool {
-	found := false
-	e.root.rewrite(func(o operand) operand {
-		found = found || (len(o.path) > 1 && strings.EqualFold(o.path[0], name))
-		return o
-	})
-	return found
+	return e.root.has(func(o operand) bool { return len(o.path) > 1 && strings.EqualFold(o.path[0], name) })
 }
 
 func (n node) isSafe(schema *arrow.Schema) bool {
@@ -78,7 +73,7 @@ func (n node) isSafe(schema *arrow.Schema) bool {
 		switch o.kind {
 		case columnOperand:
 			c, err := resolve(o, schema)
-			if err != nil {
+			if isPattern := n.op == opLike || n.op == opILike; err != nil || (isPattern && c.extension == "arrow.uuid") {
 				return false
 			}
 			columns = append(columns, c)

@@ -48,7 +48,8 @@ const (
 	opLike, opILike    = "LIKE", "ILIKE"
 	opIsNull           = "IS NULL"
 	opContains         = "LIST_CONTAINS"
-	opBare             = "" // a boolean by itself
+	opAny              = "= ANY" // with a parameter that is a list; [Expr.Bind] makes it IN
+	opBare             = ""      // a boolean by itself
 )
 
 // node has terms if it is AND, OR or NOT, and otherwise operands, of which the first is the one that is tested.
@@ -116,8 +117,16 @@ func (n node) rewrite(f func(operand) operand) node {
 	return n
 }
 
+// has reports whether any operand matches.
+func (n node) has(matches func(operand) bool) bool {
+	return slices.ContainsFunc(n.operands, matches) || slices.ContainsFunc(n.terms, func(term node) bool { return term.has(matches) })
+}
+
 // Unqualify removes any of the given names, in any case, from the start of the columns that have more parts.
 func (e *Expr) Unqualify(names ...string) *Expr {
+	if !slices.ContainsFunc(names, e.Qualifies) {
+		return e
+	}
 	return &Expr{e.root.rewrite(func(o operand) operand {
 		for _, name := range names {
 			if len(o.path) > 1 && strings.EqualFold(o.path[0], name) {
@@ -134,18 +143,20 @@ func FixTime(text string, now time.Time) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	found := false
-	fixed := e.root.rewrite(func(o operand) operand {
+	if !e.UsesNow() {
+		return text, nil
+	}
+	return e.FixTime(now).String(), nil
+}
+
+// FixTime returns the filter with a constant for now().
+func (e *Expr) FixTime(now time.Time) *Expr {
+	return &Expr{e.root.rewrite(func(o operand) operand {
 		if o.kind == nowOperand {
-			found = true
 			o.kind, o.text = timestampOperand, now.UTC().Format(time.RFC3339Nano)
 		}
 		return o
-	})
-	if !found {
-		return text, nil
-	}
-	return fixed.String(), nil
+	})}
 }
 
 // String returns a text that parses to the same filter.
@@ -174,6 +185,8 @@ func (n node) String() string {
 		return n.op + "(" + strings.Join(parts, ", ") + ")"
 	case opIn:
 		return parts[0] + " IN (" + strings.Join(parts[1:], ",") + ")"
+	case opAny:
+		return parts[0] + " = ANY(?)"
 	case opBetween:
 		return parts[0] + " BETWEEN " + parts[1] + " AND " + parts[2]
 	case opLike, opILike:

@@ -66,6 +66,7 @@ var examples = map[string]string{
 	"n = 3": "2", "3 >= N": "012", "n <> 3": "013", "not n == 3": "013", "not not n = 3": "2", "n > 2.5": "23", "n = 2.5": "", "n != 2.5": "0123",
 	"n < 1e30": "0123", "n >= -128": "0123", "n < 'NaN'": "0123", "n > '-inf'": "0123", "n = '3'": "2", "n between 0 and 3": "12",
 	"n not between 0 and 3": "03", "n not between null and 3": "3", "n in (0, 3, null)": "12", "n not in (0, 3)": "03", "n not in (0, null)": "",
+	"n = any([0, 3, null])": "12", "not n = ANY(array[0, 3])": "03", "carrier in ('UA', X'55', 'a', carrier)": "0123",
 	"n = null": "", "not n = null": "", "n is null": "4", "n is not null": "0123", "n in (big, 3)": "12", "3 in (n, price)": "2",
 	"big = 9223372036854775807": "3", "big > 9223372036854775807": "", "big <= -9223372036854775808": "0", "big in (0, 1)": "14",
 	"u > 9223372036854775807": "23", "u = 18446744073709551615": "3", "u > -1": "01234", "u > big": "01234", "small >= 128": "23", "small in (1, 255, 256)": "13",
@@ -318,6 +319,32 @@ func TestEmbeddedFilterTakesEveryValueAsAParameter(t *testing.T) {
 		_, err = where.Bind(rows, 0)
 		require.ErrorContains(t, err, "it has 1 parameters")
 	}
+}
+
+func TestAListAsAParameterStandsForItsItems(t *testing.T) {
+	rows := sample(t)
+	e, err := Parse("not n = any(?) and big >= ?")
+	require.NoError(t, err)
+	fields, err := e.Parameters(rows.Schema())
+	require.NoError(t, err)
+	for list, want := range map[string]string{"[0, 3]": "3", "[]": "1234", "[0, null]": "", "null": ""} {
+		text := `[{"n": [7], "big": 0}, {"n": ` + list + `, "big": 0}]`
+		values, _, err := array.RecordFromJSON(memory.DefaultAllocator, arrow.NewSchema(fields, nil), strings.NewReader(text))
+		require.NoError(t, err)
+		bound, err := e.Bind(values, 1)
+		require.NoError(t, err)
+		p, err := Compile(bound.String(), rows.Schema(), now)
+		require.NoError(t, err)
+		selected, err := p.Select(t.Context(), rows)
+		require.NoError(t, err)
+		require.Equal(t, want, digits(selected), list)
+	}
+}
+
+func TestOnlyAnEqualityThatMustHoldFixesAColumn(t *testing.T) {
+	e, err := Parse("N = 1 and (? = big and u = small) and (ok = true or f = 1) and not price = 1 and took >= ?")
+	require.NoError(t, err)
+	require.Equal(t, []string{"n", "big"}, e.FixedColumns(sample(t).Schema()))
 }
 
 func FuzzFilter(f *testing.F) {

@@ -7,12 +7,7 @@ import (
 
 // UsesNow reports whether the result of the filter depends on when it is compiled.
 func (e *Expr) UsesNow() bool {
-	found := false
-	e.root.rewrite(func(o operand) operand {
-		found = found || o.kind == nowOperand
-		return o
-	})
-	return found
+	return e.root.has(func(o operand) bool { return o.kind == nowOperand })
 }
 
 // SearchesLists reports whether the filter has list_contains.

@@ -5,6 +5,8 @@ import (
 
 	"github.com/alecthomas/participle/v2"
 	"github.com/alecthomas/participle/v2/lexer"
+
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 )
 
 // ParserOptions returns what a grammar needs to have a field of type *[Expr]. The tokens are Ident, Quoted, String,
@@ -35,7 +37,8 @@ type notSyntax struct {
 
 type testSyntax struct {
 	Left       *operandSyntax `parser:"@@"`
-	Comparison string         `parser:"( @('=' | '==' | '!=' | '<>' | '<' | '<=' | '>' | '>=')"`
+	Any        *arraySyntax   `parser:"( (?= '=' 'ANY' '(') '=' 'ANY' '(' @@ ')'"`
+	Comparison string         `parser:"| @('=' | '==' | '!=' | '<>' | '<' | '<=' | '>' | '>=')"`
 	Right      *operandSyntax `parser:"  @@"`
 	Is         bool           `parser:"| @'IS'"`
 	IsNot      bool           `parser:"  @'NOT'? 'NULL'"`
@@ -43,8 +46,49 @@ type testSyntax struct {
 	Match      *matchSyntax   `parser:"| @@ )?"`
 }
 
+type arraySyntax struct {
+	Pos   lexer.Position
+	Items *listSyntax `parser:"'?' | 'ARRAY'? '[' @@ ']'"`
+}
+
+// listSyntax is operands with commas between them.
+type listSyntax struct{ items []operandSyntax }
+
+var operandParser = sync.OnceValue(func() *participle.Parser[operandSyntax] {
+	return participle.MustBuild[operandSyntax](append(ParserOptions(), participle.UseLookahead(0))...)
+})
+
+// Parse implements [participle.Parseable]. It reads plain constants itself, since the library takes kilobytes for each.
+func (l *listSyntax) Parse(lex *lexer.PeekingLexer) error {
+	for {
+		after := *lex
+		first := after.Next()
+		isAlone := after.Peek().Value == ","
+		item := operandSyntax{Pos: first.Pos}
+		switch {
+		case isAlone && first.Type == tokenType(sqllex.Number):
+			item.Number = lex.Next().Value
+		case isAlone && first.Type == tokenType(sqllex.String):
+			item.String = lex.Next().Value
+		case isAlone && first.Type == tokenType(sqllex.Bytes):
+			item.Bytes = lex.Next().Value
+		default:
+			parsed, err := operandParser().ParseFromLexer(lex, participle.AllowTrailing(true))
+			if err != nil {
+				return err
+			}
+			item = *parsed
+		}
+		l.items = append(l.items, item)
+		if lex.Peek().Value != "," {
+			return nil
+		}
+		lex.Next()
+	}
+}
+
 type matchSyntax struct {
-	In      []*operandSyntax `parser:"  'IN' '(' @@ (',' @@)* ')'"`
+	In      *listSyntax      `parser:"  'IN' '(' @@ ')'"`
 	Between []*operandSyntax `parser:"| 'BETWEEN' @@ 'AND' @@"`
 	Like    string           `parser:"| @('LIKE' | 'ILIKE')"`
 	Pattern []*operandSyntax `parser:"  @@ ('ESCAPE' @@)?"`

@@ -14,7 +14,7 @@ import (
 )
 
 // Parameters returns a field for each ?, with the name and type of the column that it is compared with. A pattern, or
-// a parameter beside no column, is a string.
+// a parameter beside no column, is a string. That of ANY is a list of such values.
 func (e *Expr) Parameters(schema *arrow.Schema) ([]arrow.Field, error) {
 	return e.root.appendParameters(nil, schema)
 }
@@ -42,6 +42,16 @@ func (n node) appendParameters(fields []arrow.Field, schema *arrow.Schema) (_ []
 		if n.op != opLike && n.op != opILike {
 			field.Type = c.dataType
 		}
+		if n.op == opAny && c.extension != "" {
+			field.Metadata = arrow.MetadataFrom(map[string]string{"ARROW:extension:name": c.extension})
+		}
+	}
+	if n.op == opAny {
+		if n.operands[0].kind == parameterOperand {
+			return nil, errorAt(n.operands[0].at, "ANY needs a column or a constant before it")
+		}
+		item := arrow.Field{Name: "item", Type: field.Type, Nullable: true, Metadata: field.Metadata}
+		field = arrow.Field{Name: field.Name, Type: arrow.ListOfField(item), Nullable: true}
 	}
 	for _, o := range n.operands {
 		if o.kind == parameterOperand {
@@ -53,30 +63,87 @@ func (n node) appendParameters(fields []arrow.Field, schema *arrow.Schema) (_ []
 
 // Bind returns the filter with the values of a row in the place of its parameters, one column for each.
 func (e *Expr) Bind(parameters arrow.RecordBatch, row int) (*Expr, error) {
-	var err error
-	count := 0
-	bound := e.root.rewrite(func(o operand) operand {
-		if o.kind != parameterOperand {
-			return o
-		}
-		count++
-		if count > int(parameters.NumCols()) || err != nil {
-			return o
-		}
-		value, ok := operandOf(parameters.Column(count-1), row)
-		if !ok {
-			err = errorAt(o.at, "parameter %d, of type %s, has no value that a filter can use", count, parameters.Column(count-1).DataType())
-		}
-		value.at = o.at
-		return value
-	})
-	if count != int(parameters.NumCols()) {
-		return nil, fmt.Errorf("%w: it has %d parameters, but got %d values", ErrInvalid, count, parameters.NumCols())
+	b := binder{values: parameters.Columns(), row: row}
+	bound := b.node(e.root)
+	if b.count != len(b.values) {
+		return nil, fmt.Errorf("%w: it has %d parameters, but got %d values", ErrInvalid, b.count, len(b.values))
 	}
-	if err != nil {
-		return nil, err
+	if b.err != nil {
+		return nil, b.err
 	}
 	return &Expr{bound}, nil
+}
+
+// binder keeps the first error, after which it only counts.
+type binder struct {
+	values []arrow.Array
+	row    int
+	count  int // of the parameters so far
+	err    error
+}
+
+func (b *binder) node(n node) node {
+	n.terms = slices.Clone(n.terms)
+	for i, term := range n.terms {
+		n.terms[i] = b.node(term)
+	}
+	if !slices.ContainsFunc(n.operands, func(o operand) bool { return o.kind == parameterOperand }) {
+		return n
+	}
+	operands := make([]operand, 0, len(n.operands))
+	for i, o := range n.operands {
+		if o.kind == parameterOperand {
+			operands = b.appendValues(operands, o, n.op == opAny && i > 0)
+		} else {
+			operands = append(operands, o)
+		}
+	}
+	n.operands = operands
+	if n.op == opAny && len(operands) == 1 { // even null is in no empty list
+		return node{op: opBare, operands: []operand{{kind: boolOperand, text: "FALSE"}}}
+	}
+	if n.op == opAny {
+		n.op = opIn
+	}
+	return n
+}
+
+// appendValues appends the value of the next parameter, or its items.
+func (b *binder) appendValues(operands []operand, parameter operand, isList bool) []operand {
+	b.count++
+	if b.count > len(b.values) || b.err != nil {
+		return operands
+	}
+	values := b.values[b.count-1]
+	unusable := func() []operand {
+		b.err = errorAt(parameter.at, "parameter %d, of type %s, has no value that a filter can use", b.count, b.values[b.count-1].DataType())
+		return nil
+	}
+	start, end := int64(b.row), int64(b.row)+1
+	if isList && values.DataType().ID() != arrow.NULL {
+		lists, ok := values.(array.ListLike)
+		if !ok {
+			return unusable()
+		}
+		if lists.IsNull(b.row) {
+			return append(operands, operand{at: parameter.at, kind: nullOperand})
+		}
+		values = lists.ListValues()
+		start, end = lists.ValueOffsets(b.row)
+	}
+	if end-start > MaxBytes/2 { // each takes a character and a comma
+		return unusable()
+	}
+	operands = slices.Grow(operands, int(end-start))
+	for at := start; at < end; at++ {
+		value, ok := operandOf(values, int(at))
+		if !ok {
+			return unusable()
+		}
+		value.at = parameter.at
+		operands = append(operands, value)
+	}
+	return operands
 }
 
 func operandOf(a arrow.Array, row int) (operand, bool) {

@@ -131,6 +131,10 @@ func (b *treeBuilder) not(s *notSyntax) (n node) {
 
 func (b *treeBuilder) test(s *testSyntax) node {
 	switch {
+	case s.Any != nil && s.Any.Items != nil:
+		return b.in(s.Left, s.Any.Items)
+	case s.Any != nil:
+		return node{op: opAny, operands: []operand{b.operand(s.Left), {at: s.Any.Pos, kind: parameterOperand}}}
 	case s.Comparison == "==":
 		return b.leaf("=", s.Left, s.Right)
 	case s.Comparison == "<>":
@@ -152,11 +156,19 @@ func (b *treeBuilder) test(s *testSyntax) node {
 func (b *treeBuilder) match(left *operandSyntax, s *matchSyntax) node {
 	switch {
 	case s.In != nil:
-		return b.leaf(opIn, left, s.In...)
+		return b.in(left, s.In)
 	case s.Between != nil:
 		return b.leaf(opBetween, left, s.Between...)
 	}
 	return b.leaf(strings.ToUpper(s.Like), left, s.Pattern...)
+}
+
+func (b *treeBuilder) in(left *operandSyntax, list *listSyntax) node {
+	operands := append(make([]operand, 0, 1+len(list.items)), b.operand(left))
+	for i := range list.items {
+		operands = append(operands, b.operand(&list.items[i]))
+	}
+	return node{op: opIn, operands: operands}
 }
 
 func (b *treeBuilder) leaf(op string, left *operandSyntax, others ...*operandSyntax) node {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -214,7 +215,12 @@ func parseBytea(text string) (value []byte, err error) {
 }
 
 // Comparable reports whether a value of one type can stand for one of a column's type, if that holds it exactly.
+// Arrays are compared by their elements.
 func Comparable(value, column uint32) bool {
+	if element, isArray, _ := baseOf(column); isArray {
+		given, isGivenArray, _ := baseOf(value)
+		return value == 0 || (isGivenArray && Comparable(given.OID, element.OID))
+	}
 	if isInteger(value) {
 		return isInteger(column) || column == pgtype.NumericOID
 	}
@@ -228,6 +234,9 @@ func (v Value) AppendTo(builder array.Builder, field arrow.Field) bool {
 		return true
 	}
 	switch b := builder.(type) {
+	case *array.ListBuilder:
+		element, _ := elementOf(field)
+		return v.appendElements(b, element)
 	case *array.StringBuilder:
 		b.Append(v.Text)
 		return true
@@ -256,4 +265,45 @@ func (v Value) AppendTo(builder array.Builder, field arrow.Field) bool {
 	}
 	parse := arrowtext.NewParser(builder, false, arrowtext.Style{Decimal: '.', Lossless: true})
 	return parse(arrowtext.Value{Kind: arrowtext.Untyped, Text: v.Text}) == nil
+}
+
+// nextElement matches an element of an array in quotes or without, and what follows it.
+var nextElement = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?s)\s*(?:"((?:[^"\\]|\\.)*)"|([^\s"\\{},]+(?: +[^\s"\\{},]+)*))\s*(?:,|(\})\s*$)`)
+})
+
+var escaped = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?s)\\(.)`) })
+
+// appendElements reports false also for the rare forms of arrays, such as those with bounds or several dimensions.
+func (v Value) appendElements(list *array.ListBuilder, element arrow.Field) bool {
+	list.Append(true)
+	rest, isArray := strings.CutPrefix(v.Text, "{")
+	for isDone := rest == "}"; isArray && !isDone; {
+		parts := nextElement().FindStringSubmatch(rest)
+		if parts == nil {
+			return false
+		}
+		value := Value{Text: parts[1] + parts[2], IsNull: strings.EqualFold(parts[2], "null")}
+		if strings.Contains(value.Text, `\`) {
+			value.Text = escaped().ReplaceAllString(value.Text, "$1")
+		}
+		if !value.AppendTo(list.ValueBuilder(), element) {
+			return false
+		}
+		rest = rest[len(parts[0]):]
+		isDone = parts[3] != ""
+	}
+	return isArray
+}
+
+// ArrayText returns the text of an array with some elements.
+func ArrayText(elements []string) string {
+	text := []byte{'{'}
+	for i, element := range elements {
+		if i > 0 {
+			text = append(text, ',')
+		}
+		text = appendElement(text, []byte(element))
+	}
+	return string(append(text, '}'))
 }

@@ -144,6 +144,9 @@ type Read struct {
 	StoredBatches bool `json:"stored_batches,omitempty"`
 }
 
+// The values of [Scan.KeyOrder].
+const Ascending, Descending = "ascending", "descending"
+
 // Scan is a ticket, or the command of a tail.
 type Scan struct {
 	Op     string          `json:"op"`
@@ -155,6 +158,9 @@ type Scan struct {
 	Snapshot bool `json:"snapshot,omitempty"`
 	// Planned keeps a statement that commits after GetFlightInfo out of the current rows.
 	Planned *Planned `json:"planned,omitempty"`
+	// KeyOrder is [Ascending] or [Descending] for a scan with Snapshot and Limit. The result then has the first Limit rows in that order
+	// of the primary key. With At or Planned it may have others too, and any order.
+	KeyOrder string `json:"key_order,omitempty"`
 	// Deleted makes a scan with Snapshot read the versioned deletes that the table remembers instead. Only their primary key and
 	// version have values.
 	Deleted bool `json:"deleted,omitempty"`

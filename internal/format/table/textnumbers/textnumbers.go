@@ -2,9 +2,11 @@
 package textnumbers
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -225,10 +227,32 @@ func InFilter(text string, schema *arrow.Schema) (warnings []string) {
 			continue
 		}
 		if names, isText := textAt(arrow.StructOf(schema.Fields()...), paths[at]); isText {
-			warnings = append(warnings, fmt.Sprintf("column %q is compared as text, %s; in SQL, cast it to compare numbers", strings.Join(names, "."), effect))
+			warnings = append(warnings, comparedAsText(strings.Join(names, ".")))
 		}
 	}
 	return slices.Compact(warnings)
+}
+
+func comparedAsText(column string) string {
+	return fmt.Sprintf("column %q is compared as text, %s; in SQL, cast it to compare numbers", column, effect)
+}
+
+var anyNumber = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-?\d+(?:\.\d+)?$`) })
+
+// InSort has a warning if most values in a sample of a sorted column are numbers, and those have another order as text.
+// _sqlwarnings.py has the same rule.
+func InSort(column string, sample []string) []string {
+	numbers := slices.DeleteFunc(slices.Clone(sample), func(text string) bool { return !anyNumber().MatchString(text) })
+	slices.Sort(numbers)
+	byValue := func(a, b string) int {
+		x, _ := strconv.ParseFloat(a, 64) // an infinity if it is too large
+		y, _ := strconv.ParseFloat(b, 64)
+		return cmp.Compare(x, y)
+	}
+	if 2*len(numbers) <= len(sample) || slices.IsSortedFunc(numbers, byValue) {
+		return nil
+	}
+	return []string{comparedAsText(column)}
 }
 
 // textAt reports whether a path of fields and keys leads to text, and returns it as the type spells it.

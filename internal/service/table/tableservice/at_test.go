@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
@@ -37,6 +38,14 @@ func (r *rig) ends() (at []protocol.BucketOffset) {
 func (r *rig) countAt(selection flightrpc.Selection) (int64, error) {
 	counted, err := r.Plans.Count(r.ctx, "t", selection)
 	return counted.Rows, err
+}
+
+func (r *rig) firstKeys(at []protocol.BucketOffset, count int64, order string) (found []string) {
+	require.NoError(r.t, r.Scans.ReadFirstKeys(r.ctx, r.pinned(flightrpc.Selection{At: at}), count, order, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+		found = append(found, strings.Fields(arrowtest.Text(rows))...)
+		return nil
+	}))
+	return found
 }
 
 func TestAPrimaryKeyTableAtOffsetsHasTheRowsThatItHadThen(t *testing.T) {
@@ -73,6 +82,9 @@ func TestAPrimaryKeyTableAtOffsetsHasTheRowsThatItHadThen(t *testing.T) {
 			limited := strings.Fields(r.read(flightrpc.Selection{At: at, Limit: new(int64(2))}))
 			require.Len(t, limited, min(2, len(all)), step)
 			require.Subset(t, all, limited, step)
+			slices.Sort(all)
+			require.Subset(t, r.firstKeys(at, 2, flightrpc.Ascending), all[:min(2, len(all))], step)
+			require.Subset(t, r.firstKeys(at, 2, flightrpc.Descending), all[max(len(all)-2, 0):], step)
 			for want, selection := range map[*[]string]flightrpc.Selection{&all: {At: at}, &large: filtered} {
 				count, err := r.countAt(selection)
 				require.NoError(t, err)

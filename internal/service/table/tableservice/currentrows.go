@@ -53,12 +53,18 @@ func (sc *scanner) sendRowsOf(ctx context.Context, open *tablethost.Bucket) erro
 	if offset, isEarlier := sc.earlierOffset(); isEarlier && offset < scan.Offset {
 		sc.next = offset
 		defer sc.endUndo()
+		if sc.ticket.KeyOrder != "" { // the replaced rows have any keys, so they must not use up the limit
+			sc.sender.rowsLeft = math.MaxInt64
+		}
 		if err := sc.undoChanges(ctx, sc.next, scan.Offset); err != nil {
 			return err
 		}
+		if sc.ticket.KeyOrder != "" {
+			sc.sender.rowsLeft = *sc.ticket.Limit
+		}
 	}
 	if sc.columns.filter != nil {
-		ranges := sc.columns.filter.KeyRanges(sc.table.Newest().Schema, sc.table.Options.PrimaryKey)
+		ranges := sc.columns.compiled.keyRanges(sc.table.Newest().Schema, sc.table.Options.PrimaryKey)
 		if len(ranges) != 1 || len(ranges[0].From)+len(ranges[0].To) > 0 {
 			sc.sender.counted.KeyRanges += int64(len(ranges))
 		}
@@ -68,6 +74,12 @@ func (sc *scanner) sendRowsOf(ctx context.Context, open *tablethost.Bucket) erro
 		sc.sender.count(rows)
 		return err
 	}
+	if sc.ticket.KeyOrder == flightrpc.Descending {
+		scan.Descend()
+	}
+	if sc.ticket.Limit != nil { // it may end soon, so nothing is read ahead
+		return sc.sendPart(ctx, scan)
+	}
 	parts, err := scan.Split()
 	for err == nil && len(parts) > 0 && sc.sender.rowsLeft > 0 {
 		parts, err = sc.sendWithReadAhead(ctx, parts)
@@ -76,12 +88,15 @@ func (sc *scanner) sendRowsOf(ctx context.Context, open *tablethost.Bucket) erro
 }
 
 func (sc *scanner) sendPart(ctx context.Context, part *kvtablet.Scan) error {
+	var read int64
 	for !part.Done() && sc.sender.rowsLeft > 0 {
 		err := sc.memory.step(func() error {
-			step, err := sc.nextCurrentRows(ctx, part, sc.sender.maxRows())
+			// Under a filter and a limit, the steps double, since the first rows may well match.
+			step, err := sc.nextCurrentRows(ctx, part, min(sc.sender.maxRows(), max(sc.sender.rowsLeft, read)))
 			if err != nil {
 				return err
 			}
+			read += step.read
 			return sc.sendCurrentBatch(step)
 		})
 		if err != nil {
@@ -164,7 +179,7 @@ func (sc *scanner) sendWithReadAhead(ctx context.Context, parts []*kvtablet.Scan
 	rest = parts[1:]
 	scans := sc.scans.scansAhead.Add(1)
 	defer sc.scans.scansAhead.Add(-1)
-	if scans > maxScansAhead || len(rest) == 0 || sc.ticket.Limit != nil {
+	if scans > maxScansAhead || len(rest) == 0 {
 		return rest, sc.sendPart(ctx, parts[0])
 	}
 	ahead := readAhead{scanner: sc, parts: rest}

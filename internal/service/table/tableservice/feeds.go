@@ -6,10 +6,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
-	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/textnumbers"
@@ -61,6 +59,7 @@ type Feeder func(*meta.State, *tablecatalog.Table) []Feed
 // Feeds knows which jobs fill a table, directly or through other tables. From that come the warnings and refusals of reads, and the lag that a job
 // takes over from its sources.
 type Feeds struct {
+	filters *Filters
 	access  *Access
 	meta    *meta.Log
 	catalog *tablecatalog.Catalog
@@ -248,11 +247,16 @@ func (s *Feeds) CheckRead(ctx context.Context, name string, columns []string, wh
 	if err := refuseOutdated(ctx, all); err != nil {
 		return err
 	}
+	release, err := s.filters.Reserve(ctx, where)
+	if err != nil {
+		return err
+	}
 	warning.AddAll(ctx, s.SQLColumns(name).TextTypes.InFilter(where))
 	messages := textnumbers.InFilter(where, t.Newest().Schema)
+	release()
 	if len(all) > 0 {
-		predicate, _ := filter.Compile(where, t.Newest().Schema, time.Now()) // nil if it needs the changelog's column
-		messages = append(all.For(columns, predicate.Columns()), messages...)
+		compiled, _, _ := s.filters.compile(ctx, flightrpc.Selection{Filter: where}, t.Newest().Schema) // nil if it needs the changelog's column
+		messages = append(all.For(columns, compiled.predicateOrNil().Columns()), messages...)
 	}
 	warning.AddAll(ctx, messages)
 	return nil

@@ -90,7 +90,7 @@ func (s *Lakes) planFiles(ctx context.Context, id meta.TableID, at []protocol.Bu
 	if err != nil {
 		return withoutFiles("%v", err), nil
 	}
-	logs, err := s.plans.plan(t.Name, flightrpc.Selection{Changes: t.Keyed(), At: at})
+	logs, err := s.plans.plan(ctx, t.Name, flightrpc.Selection{Changes: t.Keyed(), At: at})
 	if err != nil {
 		return flightrpc.FilePlan{}, err
 	}

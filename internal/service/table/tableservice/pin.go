@@ -55,7 +55,7 @@ func (s *Plans) planAgain(ctx context.Context, p *Plan) error {
 	if err := s.access.awaitLoadsToRead(ctx, p.Table.Name); err != nil {
 		return err
 	}
-	next, err := s.plan(p.Table.Name, p.selection)
+	next, err := s.plan(ctx, p.Table.Name, p.selection)
 	if err != nil {
 		return err
 	}

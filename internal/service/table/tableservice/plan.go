@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
-	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -29,7 +28,8 @@ type Plan struct {
 	Rows int64
 
 	selection flightrpc.Selection
-	loads     loadState // from before the table was described
+	filter    *compiledFilter // kept for the scans of the tickets
+	loads     loadState       // from before the table was described
 	snapshot  bool
 	at        map[meta.BucketID]protocol.BucketOffset // nil unless the read is at offsets
 	buckets   []protocol.Placement                    // of the tickets
@@ -41,6 +41,7 @@ type Plans struct {
 	access  *Access
 	nodes   *Nodes
 	listing *Catalog
+	filters *Filters
 	feeds   *Feeds
 	buckets *Buckets
 	scans   *Scans
@@ -66,7 +67,7 @@ func (s *Plans) Plan(ctx context.Context, name string, selection flightrpc.Selec
 	if err := s.access.awaitLoadsToRead(ctx, protocol.FullName(name)); err != nil {
 		return nil, err
 	}
-	p, err := s.plan(s.nameAt(name, selection.At), selection)
+	p, err := s.plan(ctx, s.nameAt(name, selection.At), selection)
 	if err == nil {
 		warning.AddAll(ctx, flightrpc.ChangelogWarnings(p.Table, selection.Timestamp, selection.ToTimestamp))
 	}
@@ -80,7 +81,7 @@ func (s *Plans) PlanAll(ctx context.Context, database string, f func(*Plan) erro
 		return err
 	}
 	for _, name := range tables.Names {
-		p, err := s.plan(name, flightrpc.Selection{})
+		p, err := s.plan(ctx, name, flightrpc.Selection{})
 		if err == nil {
 			err = f(p)
 		}
@@ -91,19 +92,17 @@ func (s *Plans) PlanAll(ctx context.Context, database string, f func(*Plan) erro
 	return nil
 }
 
-func (s *Plans) plan(name string, selection flightrpc.Selection) (*Plan, error) {
+func (s *Plans) plan(ctx context.Context, name string, selection flightrpc.Selection) (*Plan, error) {
 	before := s.meta.View()
 	table, err := s.listing.describe(name)
 	if err != nil {
 		return nil, err
 	}
-	predicate, err := compileFilter(selection, table.Schema(), s.now())
+	compiled, fixedFilter, err := s.filters.compile(ctx, selection, table.Schema())
 	if err != nil {
 		return nil, err
 	}
-	if selection.Filter, err = s.fixFilter(selection.Filter); err != nil {
-		return nil, err
-	}
+	selection.Filter = fixedFilter
 	keyed := len(table.Options.PrimaryKey) > 0
 	ticket := flightrpc.Scan{
 		Op: flightrpc.OpScan, Selection: selection, SchemaID: new(int16(len(table.Schemas) - 1)),
@@ -114,9 +113,9 @@ func (s *Plans) plan(name string, selection flightrpc.Selection) (*Plan, error) 
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{Table: table, Schema: schema, Rows: -1, snapshot: ticket.Snapshot, selection: selection}
+	p := &Plan{Table: table, Schema: schema, Rows: -1, snapshot: ticket.Snapshot, selection: selection, filter: compiled}
 	p.loads = s.access.loadStateOf(before, meta.TableID(table.ID))
-	p.buckets, p.counters = routing.NewPruner(table, predicate).Prune(table.Buckets)
+	p.buckets, p.counters = routing.NewPruner(table, compiled.predicateOrNil()).Prune(table.Buckets)
 	if len(selection.At) > 0 {
 		if p.at, err = s.offsetsByBucket(table, selection); err != nil {
 			return nil, err
@@ -136,12 +135,4 @@ func (s *Plans) plan(name string, selection flightrpc.Selection) (*Plan, error) 
 		p.Tickets = append(p.Tickets, ticket)
 	}
 	return p, nil
-}
-
-// fixFilter prepares a filter for the tickets of a plan, which any node may get.
-func (s *Plans) fixFilter(text string) (string, error) {
-	if text == "" {
-		return "", nil
-	}
-	return filter.FixTime(text, s.now())
 }

@@ -1,15 +1,19 @@
 package tableservice
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
+	"runtime"
+	"slices"
 	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/base/inorder"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -21,13 +25,33 @@ func (s *Scans) Read(ctx context.Context, p *Plan, f func(arrow.RecordBatch, pro
 	if len(p.Tickets) == 0 {
 		return nil
 	}
+	defer runtime.KeepAlive(p.filter)
+	return s.readTickets(ctx, p.Tickets, valueOr(p.Tickets[0].Limit, math.MaxInt64), f)
+}
+
+// ReadFirstKeys is [Scans.Read] for a plan of current rows without a limit. It passes on at least the first rows of each bucket in an
+// order of the primary key, which is [flightrpc.Ascending] or [flightrpc.Descending]. They may come in any order.
+func (s *Scans) ReadFirstKeys(ctx context.Context, p *Plan, rows int64, order string, f func(arrow.RecordBatch, protocol.Batch) error) error {
+	if s.access.meta.View().Level() < meta.LevelRelease0110 {
+		return Errorf(Unavailable, "reading in the order of keys needs every node of the cluster to run release 0.11.0 or later")
+	}
+	tickets := slices.Clone(p.Tickets)
+	for i := range tickets {
+		tickets[i].Limit = cmp.Or(tickets[i].Limit, &rows) // it is 0 if the filter rules out all buckets
+		tickets[i].KeyOrder = order
+	}
+	defer runtime.KeepAlive(p.filter)
+	return s.readTickets(ctx, tickets, math.MaxInt64, f)
+}
+
+func (s *Scans) readTickets(ctx context.Context, tickets []flightrpc.Scan, limit int64, f func(arrow.RecordBatch, protocol.Batch) error) error {
 	ctx = withRank(ctx, newRank())
 	var left atomic.Int64 // rows
-	left.Store(valueOr(p.Tickets[0].Limit, math.MaxInt64))
+	left.Store(limit)
 	read := func(ctx context.Context, i int, emit inorder.Emit[scanned]) error {
-		ticket := p.Tickets[i]
+		ticket := tickets[i]
 		if ticket.Limit != nil { // the scan ends by itself where the whole read does, or later
-			ticket.Limit = new(left.Load())
+			ticket.Limit = new(min(*ticket.Limit, left.Load()))
 		}
 		out := newBucketOutput(ticket, emit)
 		err := s.scanResuming(withPart(ctx, i), out)
@@ -37,7 +61,7 @@ func (s *Scans) Read(ctx context.Context, p *Plan, f func(arrow.RecordBatch, pro
 		}
 		return err
 	}
-	err := inorder.Each(ctx, len(p.Tickets), read, func(next scanned) error {
+	err := inorder.Each(ctx, len(tickets), read, func(next scanned) error {
 		count := min(next.batch.Rows, left.Load())
 		left.Add(-count)
 		if err := next.passRows(count, f); err != nil {

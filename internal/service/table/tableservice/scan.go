@@ -48,6 +48,7 @@ type Scans struct {
 	access       *Access
 	nodes        *Nodes
 	buckets      *Buckets
+	filters      *Filters
 	followers    *Followers
 	catalog      *tablecatalog.Catalog
 	tablets      *tablethost.Host

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -23,6 +22,7 @@ type scanColumns struct {
 	// selected has the columns that are read: first those of sent, then those of tested that it lacks.
 	selected, sent, tested arrowcast.Version
 	filter                 *filter.Predicate // nil for none
+	compiled               *compiledFilter   // which has filter
 	// placeColumns names the partition and the offset of a topic's records.
 	placeColumns []string
 	// mustDecode means that the ticket needs the values, so that no batch can be sent as it is stored.
@@ -49,9 +49,10 @@ func (s *Scans) selectColumns(ctx context.Context, t flightrpc.Scan, table *tabl
 	if c.sent, c.schema, err = checkScan(t, version, table != nil && table.Keyed()); err != nil {
 		return nil, err
 	}
-	if c.filter, err = compileFilter(t.Selection, version.Schema, s.now()); err != nil {
+	if c.compiled, _, err = s.filters.compile(ctx, t.Selection, version.Schema); err != nil {
 		return nil, err
 	}
+	c.filter = c.compiled.predicateOrNil()
 	if table == nil {
 		c.placeColumns = arrowcast.Names(version.Schema)[version.Schema.NumFields()-2:]
 	}
@@ -97,6 +98,10 @@ func checkScan(t flightrpc.Scan, version arrowcast.Version, keyed bool) (arrowca
 		err = invalid("the current rows of a primary-key table have no offsets, times or max_bytes: read its changes")
 	case t.Deleted && (!t.Snapshot || t.Op != flightrpc.OpScan || t.Count || t.Changes):
 		err = invalid("deleted is for a scan with snapshot, and without count or changes")
+	case t.KeyOrder != "" && t.KeyOrder != flightrpc.Ascending && t.KeyOrder != flightrpc.Descending:
+		err = invalid("key_order is %q or %q", flightrpc.Ascending, flightrpc.Descending)
+	case t.KeyOrder != "" && (!t.Snapshot || t.Op != flightrpc.OpScan || t.Limit == nil || t.Count):
+		err = invalid("key_order is for a scan with snapshot and limit, and without count")
 	case len(t.At) > 0 && (len(t.At) > 1 || bucketID(t.At[0].Bucket) != bucketID(t.Bucket) || t.At[0].Offset < 0):
 		err = invalid("in a ticket, at has one offset, of the ticket's bucket")
 	case len(t.At) > 0 && (!t.Snapshot || t.Op != flightrpc.OpScan || t.Deleted):
@@ -124,14 +129,6 @@ func (c *scanColumns) projection(table *tablecatalog.Table, schemaID int16) (pro
 	p.exact = !c.mustDecode && p.result.Identical(c.selected)
 	c.projections[schemaID] = p
 	return p, nil
-}
-
-// compileFilter ties the filter of a read to a version of the schema. It returns nil if there is no filter.
-func compileFilter(selection flightrpc.Selection, schema *arrow.Schema, now time.Time) (*filter.Predicate, error) {
-	if selection.Changes {
-		schema = withChangeColumn(schema)
-	}
-	return filter.Compile(selection.Filter, schema, now)
 }
 
 // withFilterColumns returns the selected columns, followed by the others that a filter reads.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"time"
+	"weak"
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
@@ -54,7 +55,9 @@ type Options struct {
 	LookupBytes int64
 	// LargeRowsBytes bounds the large batches that clients are reading, and half as much those that they read from other nodes. 0 is no bound.
 	LargeRowsBytes int64
-	Now            func() time.Time
+	// Parsing bounds the memory in which long filters and queries are parsed. It may be nil.
+	Parsing *budget.Budget
+	Now     func() time.Time
 	// Statistics let filters skip ranges of logs. Without MemoryBytes there are none.
 	Statistics logstats.Options
 	// Log gets a line for each action that can lose data. It may be nil.
@@ -82,6 +85,7 @@ type Service struct {
 	Access    *Access
 	Nodes     *Nodes
 	Catalog   *Catalog
+	Filters   *Filters
 	Feeds     *Feeds
 	Buckets   *Buckets
 	Followers *Followers
@@ -108,7 +112,8 @@ func New(o Options) *Service {
 		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, isSourceDropped: o.IsSourceDropped,
 		hooks: hooks,
 	}
-	s.Feeds = &Feeds{access: access, hooks: hooks, meta: o.Meta, catalog: o.Catalog}
+	s.Filters = &Filters{parsing: o.Parsing, now: o.Now, inUse: map[string][]weak.Pointer[compiledFilter]{}}
+	s.Feeds = &Feeds{access: access, filters: s.Filters, hooks: hooks, meta: o.Meta, catalog: o.Catalog}
 	s.Buckets = &Buckets{access: access, nodes: nodes, meta: o.Meta, tablets: o.Tablets, topics: o.Topics, now: o.Now}
 	var lake Lake
 	if o.NewLake != nil {
@@ -120,14 +125,14 @@ func New(o Options) *Service {
 	}
 	s.Followers = &Followers{access: access, nodes: nodes, tablets: o.Tablets, hooks: hooks, byBucket: map[meta.BucketID]map[*follower]bool{}}
 	s.Scans = &Scans{
-		access: access, nodes: nodes, buckets: s.Buckets, followers: s.Followers,
+		access: access, nodes: nodes, buckets: s.Buckets, filters: s.Filters, followers: s.Followers,
 		catalog: o.Catalog, tablets: o.Tablets, topics: o.Topics, now: o.Now, maxUndoBytes: o.LookupBytes, log: o.Log,
 		largeRows: newLargeRows(o.LargeRowsBytes), forwardedRows: newLargeRows(o.LargeRowsBytes / 2),
 	}
 	o.Pool.Count(func() int64 { return s.Scans.largeRows.heldBytes() + s.Scans.forwardedRows.heldBytes() })
 	s.Plans = &Plans{
 		access: access, nodes: nodes, listing: s.Catalog, buckets: s.Buckets, scans: s.Scans, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, now: o.Now,
-		feeds: s.Feeds, hooks: hooks,
+		filters: s.Filters, feeds: s.Feeds, hooks: hooks,
 	}
 	s.Lookups = &Lookups{
 		access: access, nodes: nodes, buckets: s.Buckets, feeds: s.Feeds, catalog: o.Catalog, tablets: o.Tablets,

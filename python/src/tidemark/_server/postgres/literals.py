@@ -14,6 +14,7 @@ from .numbers import DECIMAL, WHOLE_NUMBERS
 from .session import Session
 
 _INSTANT = re.compile(r"(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.(\d+))?)?(?:Z|[+-]\d\d(?::?\d\d)?)?")
+_KEY_TYPES = {"SMALLINT", "INTEGER", "BIGINT", "INT", "INT2", "INT4", "INT8", "TEXT", "VARCHAR", "UUID", "DATE"}
 _UNIT_DIGITS = {"TIMESTAMP_S": 0, "TIMESTAMP_MS": 3}
 
 _Peers = tuple[list[Node], bool]  # expressions that get one type, and whether DuckDB rounds decimals to find it
@@ -38,6 +39,7 @@ def _in_array(tree: Tree, session: Session, node: Node) -> None:
     if call.function != "unnest" or tree.index(call) is not None:  # the parser adds this call
         return
     (array,) = call.arguments
+    items, operands = _constants_of(array)
     if array.kind == "PARAMETER":
         session.arrays.add(array.identifier)
     if array.kind != "CAST" and is_untyped(array):
@@ -45,8 +47,26 @@ def _in_array(tree: Tree, session: Session, node: Node) -> None:
     elif (text := array.text) is not None and not text.startswith("["):
         values = ", ".join(constant(each, "") for each in elements(text))
         tree.replace(node, f"$1 IN ({values or 'SELECT NULL WHERE false'})", node.child)
+    elif items:  # a scan takes these as its filter, and nothing from a subquery
+        tree.replace(node, f"$1 IN ({', '.join(items)})", node.child, *operands)
     elif is_duckdb_1() and tree.filtered_by(node).join_type not in ("", "INNER"):  # which refuses the subquery
         tree.replace(node, "list_contains($2, $1)", node.child, array)
+
+
+def _constants_of(array: Node) -> tuple[list[str], list[Node]]:
+    """Returns a template for each element of an array of constants, and their operands from $2 on. Any other expression has none."""
+    if array.kind == "CAST":
+        kind, brackets = type_of_cast(array)
+        if brackets != "[]" or kind not in _KEY_TYPES:
+            return [], []
+        if (text := array.child.text) and text.startswith("{"):
+            return [constant(each, kind) for each in elements(text)], []
+        items, operands = _constants_of(array.child)
+        return [f"CAST({each} AS {kind})" for each in items], operands
+    is_list = array.function == "list_value" or array.type == "ARRAY_CONSTRUCTOR"
+    if not is_list or any((each.child if each.kind == "CAST" else each).kind != "CONSTANT" for each in array.arguments):
+        return [], []
+    return [f"${number + 2}" for number in range(len(array.arguments))], array.arguments
 
 
 def type_constants(tree: Tree, session: Session) -> None:
