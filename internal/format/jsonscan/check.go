@@ -103,12 +103,14 @@ func (c *Checker) container(text string, at, depth int) int {
 	for {
 		var key string
 		if isObject {
-			if key, at = c.key(text, at); c.err != nil {
+			key, at = c.key(text, at)
+			if c.err != nil {
 				return at
 			}
 		}
 		start := at
-		if at = c.value(text, at, depth); c.err != nil {
+		at = c.value(text, at, depth)
+		if c.err != nil {
 			return at
 		}
 		if depth == 1 && isObject && c.KeepsMembers {

@@ -20,7 +20,8 @@ func castAt(t tokens) (oid uint32, length int) {
 	if !t.take("::") {
 		return 0, 0
 	}
-	if oid, length = typeAt(t); oid == 0 {
+	oid, length = typeAt(t)
+	if oid == 0 {
 		return 0, 0
 	}
 	return oid, 1 + length
