@@ -177,10 +177,10 @@ class Frameworks(Scene):
         columns = "id, note, total, placed, paid, tags, extra, _sdc_table_version, _sdc_deleted_at is null"
         load(range(300), 1, {}, batch_size_rows=200)
         self.assert_same(f"select {columns} from raw.orders", 300)
-        load(range(200, 400), 2, {"city": "Oslo"}, activates=True, use_copy=True)
+        load(range(200, 400), 2, {"city": "Oslo"}, activates=True)
         self.assert_same(f"select {columns}, city from raw.orders", 400)
         self.assert_same("select id from raw.orders where _sdc_deleted_at is not null", 200)
-        load(range(390, 410), 3, {"city": "Bergen"}, activates=True, hard_delete=True)
+        load(range(390, 410), 3, {"city": "Bergen"}, activates=True, hard_delete=True, use_copy=False)
         self.assert_same(f"select {columns}, city from raw.orders", 20)
         self.assert_same(f"select {columns}, city from raw.events", 520)
         self.assertCountEqual(self.db.tables(), ["raw.orders", "raw.events"])
