@@ -118,7 +118,7 @@ class WorkerTest(unittest.TestCase):
 
     def test_a_batch_of_constants_stores_what_a_worker_stores(self) -> None:
         moment = dt.datetime(2026, 3, 4, 5, 6, 7, 890123)
-        values = [None, True, -7, 2**53 + 1, 0.1, -0.0, float("inf"), Decimal("1.50"), "", "a\\b", "a\0b", "7", "t", "2026-03-04"]
+        values: list[Any] = [None, True, -7, 2**53 + 1, 0.1, -0.0, float("inf"), Decimal("1.50"), "", "a\\b", "a\0b", "7", "t", "2026-03-04"]
         values += [moment.date(), moment, moment.replace(tzinfo=dt.UTC)]
         kinds = ["boolean", "int", "bigint", "double", "decimal(9, 2)", "text", "date", "timestamp", "timestamptz"]
         self.cursor.execute(f"create table bound (way int, value int, {', '.join(f'c{at} {kind}' for at, kind in enumerate(kinds))})")
