@@ -66,6 +66,25 @@ func TestTable_AnOpenWriterStoresByNameOrFailsAfterADrop(t *testing.T) {
 	})
 }
 
+func TestTable_ATicketOfAnEarlierSchemaDoesNotReadADroppedColumn(t *testing.T) {
+	forBothKinds(t, func(f *tableFixture, options protocol.Options) {
+		const schema = "k int64, email string"
+		id := f.create(schema, options).ID
+		require.NoError(f.t, f.openPut()(f.rows(schema, `[1,"old"]`)))
+		f.alter(protocol.Alteration{Drop: []string{"email"}})
+		read := func(op, columns string) error {
+			ticket := fmt.Sprintf(`{"op": %q, "bucket": {"table": %d, "bucket": 0}, "schema_id": 0, "offset": 0, "columns": %s}`, op, id, columns)
+			stream, err := f.plain.DoGet(f.ctx, &flight.Ticket{Ticket: []byte(ticket)})
+			require.NoError(f.t, err)
+			_, err = stream.Recv()
+			return err
+		}
+		require.NoError(f.t, read("scan", `["k"]`))
+		requireStatus(f.t, read("scan", `["email"]`), codes.FailedPrecondition, "was dropped")
+		requireStatus(f.t, read("tail", `["k", "email"]`), codes.FailedPrecondition, "was dropped")
+	})
+}
+
 func TestTable_ARetryIsAcknowledgedAfterItsColumnWasDropped(t *testing.T) {
 	forBothKinds(t, func(f *tableFixture, options protocol.Options) {
 		const schema = "k int64, v string"

@@ -18,8 +18,11 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// checkRemaining refuses to read those columns of a rebuild's old table that the present table has lost. t is nil for a topic.
+// checkRemaining refuses to read dropped columns, by an earlier version of a table or in a rebuild's old table. t is nil for a topic.
 func (s *Access) checkRemaining(t *tablecatalog.Table, read arrowcast.Version) error {
+	if t != nil && !t.Newest().Has(read) {
+		return Errorf(Precondition, "a column or field of table %q that the read asks for was dropped; begin again with its present columns", t.Name)
+	}
 	if t == nil || t.Lifecycle.Phase != tablecatalog.Retired {
 		return nil
 	}
