@@ -156,7 +156,9 @@ class Dumps(Scene):
             self.load(*options)
             self.assert_same_rows("sale", "northern", "totals", "halves")
         for db in self.ours, self.theirs:
-            db.execute("truncate sale; insert into sale values (9, 'Oslo', 5); refresh materialized view totals")
+            db.execute("truncate sale")
+            db.execute("insert into sale values (9, 'Oslo', 5)")
+            db.execute("refresh materialized view totals")
         self.assert_same_rows("sale", "northern", "totals", "halves")
 
     def test_what_cannot_be_loaded_is_named_and_no_default_becomes_a_null(self) -> None:
