@@ -30,6 +30,10 @@ func (s *service) plan(ctx context.Context, descriptor *flight.FlightDescriptor)
 	if err != nil {
 		return nil, err
 	}
+	ctx = withStaleReads(ctx)
+	if err := s.o.Tables.Feeds.CheckBeforeRead(ctx, name); err != nil {
+		return nil, err
+	}
 	p, err := s.o.Tables.Plans.Plan(ctx, name, read.Selection)
 	if err != nil {
 		return nil, err
@@ -37,7 +41,7 @@ func (s *service) plan(ctx context.Context, descriptor *flight.FlightDescriptor)
 	if read.StoredBatches {
 		p.KeepStoredBatches()
 	}
-	return p, s.o.Tables.Feeds.CheckRead(withStaleReads(ctx), name, arrowcast.Names(p.Schema), read.Filter)
+	return p, s.o.Tables.Feeds.CheckRead(ctx, name, arrowcast.Names(p.Schema), read.Filter)
 }
 
 // withStaleReads applies the caller's [flightrpc.StaleReadsHeader].

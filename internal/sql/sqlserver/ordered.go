@@ -173,6 +173,9 @@ func (o *ordered) result(ctx context.Context, where *filter.Expr, nulls Descendi
 		}
 		selection.Filter = where.String()
 	}
+	if err := o.server.tables.Feeds.CheckBeforeRead(ctx, st.Table); err != nil {
+		return nil, err
+	}
 	plan, err := o.plan(ctx, selection)
 	if err != nil {
 		return nil, nil

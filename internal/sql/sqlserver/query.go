@@ -97,6 +97,9 @@ func (s *Server) checkRead(ctx context.Context, st *statement, filter string) er
 func (s *Server) sendRow(ctx context.Context, st *statement, selection flightrpc.Selection, out Output) error {
 	count := int64(1)
 	if st.Table != "" {
+		if err := s.tables.Feeds.CheckBeforeRead(ctx, st.Table); err != nil {
+			return err
+		}
 		selection, err := s.atWholeTransactions(ctx, st.Table, selection)
 		if err != nil {
 			return err
@@ -120,6 +123,9 @@ func (s *Server) sendRows(ctx context.Context, st *statement, selection flightrp
 	selection.Columns, selection.Limit = st.projection.Columns, st.Limit
 	if len(selection.Columns) == 0 { // constants, as in Spark's SELECT 1
 		selection.Columns = []string{st.table.Field(0).Name}
+	}
+	if err := s.tables.Feeds.CheckBeforeRead(ctx, st.Table); err != nil {
+		return err
 	}
 	selection, err := s.atWholeTransactions(ctx, st.Table, selection)
 	if err != nil {

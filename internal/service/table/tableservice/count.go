@@ -23,6 +23,9 @@ const (
 
 // CountRows is [Plans.Count] as an action, with [Feeds.CheckRead].
 func (s *Plans) CountRows(ctx context.Context, body flightrpc.CountRows) (protocol.Counted, error) {
+	if err := s.feeds.CheckBeforeRead(ctx, body.Name); err != nil {
+		return protocol.Counted{}, err
+	}
 	counted, err := s.Count(ctx, body.Name, body.Selection)
 	if err != nil {
 		return counted, err

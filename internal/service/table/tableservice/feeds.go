@@ -235,6 +235,16 @@ func (s *Feeds) ReadWarnings(ctx context.Context, name string) flightrpc.ReadWar
 	return s.warnings(ctx, t)
 }
 
+// CheckBeforeRead fails as [Feeds.CheckRead] does. A read that calls that only after it has chosen its offsets needs this first, since a
+// first copy may end in between.
+func (s *Feeds) CheckBeforeRead(ctx context.Context, name string) error {
+	if refuseOutdated(ctx, s.ReadWarnings(ctx, name)) == nil {
+		return nil
+	}
+	s.access.catchUp(ctx) // the client may know before this node does that the problem has ended
+	return refuseOutdated(ctx, s.ReadWarnings(ctx, name))
+}
+
 // CheckRead fails with [Outdated] if the table of an authorized read is known to be out of date, and otherwise adds to the caller's
 // warnings. Nil columns stand for all, and the filter may be empty. Listeners call it, and jobs do not: their reads have other rights
 // than the caller's, and must be able to mend the table.

@@ -3,7 +3,9 @@ package tableservice
 import (
 	"cmp"
 	"context"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -89,6 +91,32 @@ func TestASwapLeavesNoIngestedNameWithoutAJob(t *testing.T) {
 		require.ErrorContains(t, swap("t", "copy"), `an ingestion fills table "default.t"`)
 		require.ErrorContains(t, swap("copy", "t"), `an ingestion fills table "default.t"`)
 		require.NoError(t, swap("t", "ingested"))
+	})
+}
+
+func TestACountThatBeginsBeforeTheFirstCopyEndsIsRefused(t *testing.T) {
+	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
+		r.write(r.tableWriter(), "[1,1]")
+		var isCopied atomic.Bool
+		r.Scans.now = func() time.Time { // which a scan with a filter calls
+			isCopied.Store(true)
+			return r.node.Now()
+		}
+		r.Hooks.Feeders.Add(func(*meta.State, *tablecatalog.Table) []Feed {
+			return []Feed{{Problems: func(context.Context) []Problem {
+				if isCopied.Load() {
+					return nil
+				}
+				return []Problem{{Message: "it lacks rows", Pause: "pause"}}
+			}}}
+		})
+		count := flightrpc.CountRows{Named: tableT, Selection: flightrpc.Selection{Filter: "n > 0"}}
+		_, err := r.Plans.CountRows(r.ctx, count)
+		require.ErrorContains(t, err, "it lacks rows")
+		counted, err := r.Plans.CountRows(WithStaleReads(r.ctx), count)
+		require.NoError(t, err)
+		require.EqualValues(t, 1, counted.Rows)
+		require.True(t, isCopied.Load())
 	})
 }
 
