@@ -120,7 +120,7 @@ func (s *Service) planAlteration(ctx context.Context, body protocol.AlterView, w
 	case inherits && !d.canInherit(old):
 		return nil, invalid("view %q needs another plan first; see 'tidemark view describe %[1]s --wait'", t.Name)
 	}
-	if err := s.definitions.settleExpiry(t.Name, old, d, body); err != nil {
+	if err := s.definitions.settleExpiry(t.Name, old, d, body, outlives); err != nil {
 		return nil, err
 	}
 	buckets, err := bucketsFor(d, body.Buckets)

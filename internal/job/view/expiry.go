@@ -26,16 +26,24 @@ func (ds *definitions) logOf(d *definition) *tablecatalog.Table {
 	return source
 }
 
-func (ds *definitions) keepsExpired(d *definition) bool { return !d.DropsExpired && ds.logOf(d) != nil }
+// keepsExpired also holds while the log is missing, so that the view has the option when it gets another.
+func (ds *definitions) keepsExpired(d *definition) bool {
+	if d.DropsExpired || len(d.Planned.Sources) != 1 || !d.Planned.onlyReadsChanges() {
+		return false
+	}
+	source, err := ds.o.Catalog.Table(d.Planned.Sources[0])
+	return err != nil || d.accumulates(source)
+}
 
 // reliesOnKeeping reports whether a view must not lose the option as a side effect. Every view of an earlier release has it, so such a
 // one counts only if its log has a retention.
 func (ds *definitions) reliesOnKeeping(d *definition) bool {
-	log := ds.logOf(d)
-	if log == nil || d.DropsExpired {
+	if !ds.keepsExpired(d) {
 		return false
 	}
-	return d.ChoseExpiry || log.Options.RetentionMs > 0 || log.Options.RetentionBytes > 0
+	log := ds.logOf(d)
+	expires := log != nil && (log.Options.RetentionMs > 0 || log.Options.RetentionBytes > 0)
+	return d.ChoseExpiry || expires
 }
 
 // checkKeeps fails if a request asks to keep expired rows, and the planned view cannot.
@@ -55,13 +63,14 @@ func (ds *definitions) checkKeeps(d *definition, keeps *bool) error {
 	return nil
 }
 
-// settleExpiry completes the planned definition that an alteration gives a view.
-func (ds *definitions) settleExpiry(name string, old, d *definition, body protocol.AlterView) error {
+// settleExpiry completes the planned definition that an alteration gives a view. outlives says that the view has rows, or totals of
+// rows, that its source has lost. It has them even if that source has since got a primary key.
+func (ds *definitions) settleExpiry(name string, old, d *definition, body protocol.AlterView, outlives bool) error {
 	if err := ds.checkKeeps(d, body.KeepExpired); err != nil {
 		return err
 	}
 	d.DropsExpired = !ds.keepsExpired(d)
-	isGuarded := ds.reliesOnKeeping(old) || (body.KeepExpired != nil && ds.keepsExpired(old))
+	isGuarded := outlives || ds.reliesOnKeeping(old) || (body.KeepExpired != nil && ds.keepsExpired(old))
 	if d.DropsExpired && isGuarded && !body.AllowLoss {
 		return tableservice.Errorf(tableservice.Precondition, "view %q keeps what it has made of rows that expire, and the new one would not; "+
 			"to accept that, give --allow-loss to 'tidemark view alter'", name)
