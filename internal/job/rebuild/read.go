@@ -114,6 +114,8 @@ func (s *Service) scanSources(ctx context.Context, t *tablecatalog.Table, b buck
 		ticket.MarkSource = true
 		if !t.Keyed() {
 			ticket.Columns = []string{t.Newest().Schema.Field(0).Name}
+			// The rebuild that has replaced the table may have dropped that column. Its values are not used.
+			ticket.WithDropped = t.Lifecycle.Phase == tablecatalog.Retired && s.o.Meta.View().Level() >= meta.LevelRelease0110
 		}
 		err = s.scan(ctx, ticket, visit)
 	}

@@ -440,6 +440,17 @@ func TestNoOtherNameShowsRowsToThoseWhoMayNotReadTheTable(t *testing.T) {
 	})
 }
 
+func TestTheWritersOfAnOldLogAreFoundAfterItsFirstColumnWasDropped(t *testing.T) {
+	run(t, "ssn string, id int32", protocol.Options{}, func(t *testing.T, r *rig) {
+		r.write("ssn string, id int32", `["secret",1]`)
+		old, err := r.node.Catalog.Table(r.rebuild(protocol.Reshape{Drop: []string{"ssn"}}).OldTable)
+		require.NoError(t, err)
+		batches := 0
+		require.NoError(t, r.service.EachBatch(r.ctx, old, func(protocol.Batch) { batches++ }))
+		require.Equal(t, 1, batches)
+	})
+}
+
 func TestPublishingATableDoesNotPublishItsOldTable(t *testing.T) {
 	run(t, "id int32, ssn string", keyedBy("id"), func(t *testing.T, r *rig) {
 		r.write("id int32, ssn string", `[1,"secret"]`)
