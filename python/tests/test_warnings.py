@@ -91,6 +91,9 @@ class WarningsTest(ServerTest):
         remedy = f"is stopped.*tidemark view pause default.{view}'"
         for read in reads(self.db):
             self.assertRaisesRegex(tidemark.OutdatedError, remedy, read)
+        for query in f"from memory.{view}", f"from histogram({view}, n)", f"from histogram('{view}', n)":
+            with self.subTest(query):
+                self.assertRaises(tidemark.OutdatedError, self.db.sql, query)
         for command in f"tidemark read {view}", f"tidemark get {view} 1", f"tidemark sql '{total}'", f"psql -Xc '{total}'":
             self.assertRegex(shell(f"! {command} 2>&1"), remedy)
         self.assertIn("55000", shell(f"! psql -Xv VERBOSITY=verbose -c '{total}' 2>&1"))

@@ -34,12 +34,20 @@ _file_verdicts: dict[tuple[object, Path], bool] = {}  # by the version of a lake
 def reads(statements: list[Statement], table: Description, is_on_path: bool = True) -> bool:
     """Reports whether some statements read a table that they mention. is_on_path lets its name do without its database."""
     database, name = (part.lower() for part in table.path)
-    schemas = ["", database] if is_on_path else [database]
+    schemas = ["", "memory", database] if is_on_path else [database]
     if database == "default":
         schemas.append("main")
     named = (each for statement in statements for each in statement.names())
     is_named = any(spelt.lower() == name and (schema or "").lower() in schemas for schema, spelt in named)
-    return is_named or any(statement.computes_names() for statement in statements)
+    return is_named or any(statement.computes_names() or _passes_a_table(statement) for statement in statements)
+
+
+def _passes_a_table(statement: Statement) -> bool:
+    """Reports whether a statement calls one of DuckDB's macros that take the name of a table."""
+    macros = ("histogram", "histogram_values")
+    if not any(word in macros for word in statement.words):
+        return False
+    return any(node.type == "TABLE_FUNCTION" and node.call.function in macros for node in statement.nodes)
 
 
 def server_warnings(statements: list[Statement], table: Description) -> Iterator[str]:
