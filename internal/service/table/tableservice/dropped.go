@@ -20,7 +20,7 @@ import (
 
 // checkRemaining refuses to read dropped columns, by an earlier version of a table or in a rebuild's old table. t is nil for a topic.
 func (s *Access) checkRemaining(t *tablecatalog.Table, read arrowcast.Version) error {
-	if t != nil && !t.Newest().Has(read) {
+	if t != nil && read.ID < t.Newest().ID && !t.Newest().Has(read) { // t may be from before a later version
 		return Errorf(Precondition, "a column or field of table %q that the read asks for was dropped; begin again with its present columns", t.Name)
 	}
 	if t == nil || t.Lifecycle.Phase != tablecatalog.Retired {

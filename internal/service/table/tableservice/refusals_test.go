@@ -98,7 +98,7 @@ func TestACountThatBeginsBeforeTheFirstCopyEndsIsRefused(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1]")
 		var isCopied atomic.Bool
-		r.Scans.now = func() time.Time { // which a scan with a filter calls
+		r.Plans.now = func() time.Time { // which the plan of a filter calls
 			isCopied.Store(true)
 			return r.node.Now()
 		}
@@ -117,6 +117,24 @@ func TestACountThatBeginsBeforeTheFirstCopyEndsIsRefused(t *testing.T) {
 		require.NoError(t, err)
 		require.EqualValues(t, 1, counted.Rows)
 		require.True(t, isCopied.Load())
+	})
+}
+
+func TestAnAddedColumnIsNotTakenForADroppedOneByANodeThatIsBehind(t *testing.T) {
+	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
+		alter := func(a protocol.Alteration) {
+			_, err := r.DDL.AlterTable(r.ctx, flightrpc.AlterTable{Named: tableT, Alteration: a})
+			require.NoError(t, err)
+		}
+		before := r.lookUp("t")
+		alter(protocol.Alteration{Add: protocol.Schema{Schema: arrowtest.Schema("added int64")}})
+		ticket := flightrpc.Scan{Op: flightrpc.OpScan, SchemaID: new(r.lookUp("t").Newest().ID)}
+		_, err := r.Scans.selectColumns(r.ctx, ticket, before)
+		require.NoError(t, err)
+
+		alter(protocol.Alteration{Drop: []string{"added"}})
+		_, err = r.Scans.selectColumns(r.ctx, ticket, r.lookUp("t"))
+		require.ErrorContains(t, err, "was dropped")
 	})
 }
 
