@@ -18,11 +18,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/service/security"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/security/securitytest"
 )
 
 // connect returns a client of a server without tables. Each call of it sends messages, and returns the SQLSTATE of the answer or "".
 func connect(t *testing.T, memory Memory) func(...pgproto3.FrontendMessage) string {
-	gate := new(security.Service).Gate(security.Postgres, auth.Plaintext)
+	gate := securitytest.New(t).Gate(security.Postgres, auth.Plaintext)
 	s := New(Options{Gate: gate, Memory: memory, Sessions: &Sessions{}, Failed: func(string) {}, Log: slog.New(slog.DiscardHandler)})
 	near, far := net.Pipe()
 	var running sync.WaitGroup

@@ -74,7 +74,7 @@ class Views:
 
         With keep_expired, it keeps its rows and totals when its log loses old rows.
         """
-        body = _settings(primary_key, buckets, interval) | {"keep_expired": keep_expired or None}
+        body: Document = _settings(primary_key, buckets, interval) | {"keep_expired": keep_expired or None}
         created = self._connection.action_once("create_view", _DAY_SECONDS, name=name, query=query, lake=lake, **body)
         return self.wait(name) if wait else _view_of(created)
 

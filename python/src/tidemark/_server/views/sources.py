@@ -10,8 +10,8 @@ from ..._connection import Document
 from ..._errors import InvalidError
 from ..._lineage import Lineage, Source, Stored
 from ..._node import Node
-from ..._sqlhidden import exclude_from_stars, unnamed
 from ..._sqlcollations import collated_origins
+from ..._sqlhidden import exclude_from_stars, unnamed
 from ..._sqltexttypes import text_types
 from ..._statement import Statement
 from ..._syntax import parse
