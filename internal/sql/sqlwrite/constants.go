@@ -33,6 +33,17 @@ func (p *parser) constant() constant {
 	return p.scalar()
 }
 
+// inZone turns an instant with an offset into the time that a zone's clocks show, as PostgreSQL does for a column without a zone.
+func (c constant) inZone(zone *time.Location) constant {
+	const clock = "2006-01-02 15:04:05.999999999"
+	for _, offset := range []string{"Z07:00", "Z07"} {
+		if instant, err := time.Parse(clock+offset, c.text); err == nil {
+			return constant{text: instant.In(zone).Format(clock), own: sqlType{name: "timestamp"}, cast: c.cast}
+		}
+	}
+	return c
+}
+
 // bitLiteral is the type of B'101'. It is not that of a cast to bit, which cuts its value.
 const bitLiteral = "bit string"
 

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -182,7 +183,7 @@ func (s Session) add(ctx context.Context, write Statement, rows arrow.RecordBatc
 // convert passes each full batch to take, and returns the remaining rows, which may be none.
 func (i *insertion) convert(columns []arrow.Field, session Session, sets [][]pgtypes.Value, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
 	builder := sqlrows.NewBuilder(columns, session.Zone)
-	binder := binder{columns: columns, isPostgres: i.isPostgres, assignments: map[typedColumn]assignment{}}
+	binder := binder{columns: columns, isPostgres: i.isPostgres, zone: session.Zone, assignments: map[typedColumn]assignment{}}
 	var number int64
 	size := 0
 	for parameters, row := range i.rowsOfSets(sets) {
@@ -226,6 +227,7 @@ type binder struct {
 	columns     []arrow.Field
 	parameters  []pgtypes.Value
 	isPostgres  bool
+	zone        *time.Location
 	assignments map[typedColumn]assignment
 	texts       [][]byte
 }
@@ -266,6 +268,9 @@ func (b *binder) textOf(c constant, column int) []byte {
 	hasEscapesOfDuckDB := !b.isPostgres && !rowcodec.IsText(b.columns[column].Type) && strings.Contains(c.text, `\`)
 	if c.isNull || hasEscapesOfDuckDB {
 		return nil
+	}
+	if kind := b.columns[column].Type; c.own == (sqlType{name: "timestamptz"}) && kind.ID() == arrow.TIMESTAMP && !isZoned(kind) {
+		c = c.inZone(b.zone)
 	}
 	text := []byte(c.text)
 	for _, from := range []sqlType{c.own, c.cast} {
