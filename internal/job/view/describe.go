@@ -74,6 +74,9 @@ func (s *Service) describe(ctx context.Context, t *tablecatalog.Table, d *defini
 	case a.err != nil || lagErr != nil:
 		v.State = protocol.ViewUnknown
 		v.Reason = tableservice.Message(cmp.Or(a.err, lagErr))
+	case c.IsStopped:
+		v.State = protocol.ViewUnknown
+		v.Reason = "it was stopped, and is trying again"
 	case !c.IsFilled:
 		v.State = protocol.ViewFilling
 	default:

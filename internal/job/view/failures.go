@@ -79,6 +79,16 @@ func (w *worker) reportedFailure() (_ Failure, fails bool) {
 	return Failure{}, false
 }
 
+// saveStopped sets [checkpoint.IsStopped]. It creates no checkpoint, since the view may have been dropped.
+func (w *worker) saveStopped(ctx context.Context, isStopped bool) error {
+	c, err := loadCheckpoint(w.o.Meta.View(), w.def.table)
+	if err != nil || c.stored == 0 || c.IsStopped == isStopped {
+		return err
+	}
+	c.IsStopped = isStopped
+	return saveRecord(ctx, w.o.Meta, checkpointKey(w.def.table), c.stored, c)
+}
+
 // ask returns the failures of a node, which may be this one.
 func (h *Host) ask(ctx context.Context, owner int32, request FailuresRequest) (result Failures, err error) {
 	ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), askTimeout)

@@ -48,9 +48,16 @@ func (rd *Reads) Feeds(state *meta.State, t *tablecatalog.Table) []tableservice.
 	if staged, next := rd.definitions.successor(t); next != nil && (next.IsForced || next.inherits()) { // the view waits for it
 		runs = append(runs, placedView{next, rd.host.owner(state, staged.ID)})
 	}
+	isStopped := slices.ContainsFunc(runs, func(run placedView) bool {
+		c, err := loadCheckpoint(state, run.def.table)
+		return err == nil && c.IsStopped
+	})
 	problems := func(ctx context.Context) []tableservice.Problem {
 		if d.Paused {
 			return stored
+		}
+		if isStopped {
+			return refusalOf(t, "is stopped, so it may be out of date")
 		}
 		for _, run := range runs {
 			failure, fails, err := rd.host.failureOf(ctx, run.owner, run.def)

@@ -169,6 +169,9 @@ type checkpoint struct {
 	Skips    int  `json:"skips,omitempty"`
 	// IsHeld says that it was stored from meta.LevelRelease0110 on, so no partition with later rows expires.
 	IsHeld bool `json:"held,omitempty"`
+	// IsStopped says that a later attempt has failed and needs a person, so that reads fail on every node, also while no worker
+	// has tried again. It ends with the next round, or when none is due.
+	IsStopped bool `json:"stopped,omitempty"`
 	// Source is the id under which rounds write.
 	Source uint64 `json:"source,omitempty"`
 

@@ -179,6 +179,7 @@ func (w *worker) finish(ctx context.Context, s situation, next step, out *writer
 		return err
 	}
 	c.Rounds++
+	c.IsStopped = false
 	c.RoundMs = w.o.Now().UnixMilli()
 	c.IsHeld = w.o.Meta.View().Level() >= meta.LevelRelease0110
 	name := s.view.table.Name

@@ -99,6 +99,9 @@ func (w *worker) Run(ctx context.Context) error {
 		w.attemptNumber = w.attempts.Add(1)
 		p = pace{observedIn: w.attemptNumber}
 		err := w.job.Try(ctx, supervisor.Whole, func(ctx context.Context) error { return w.explainCreator(w.attempt(ctx, &p, true)) })
+		if failure, _ := w.reportedFailure(); failure.NeedsPerson {
+			_ = w.saveStopped(ctx, true) // the next attempt tries again
+		}
 		w.lastAttempt.Store(max(w.lastAttempt.Load(), p.observedIn))
 		w.failure = nil
 		if tableservice.KindOf(err) == tableservice.Invalid {
@@ -172,6 +175,9 @@ func (w *worker) attempt(ctx context.Context, p *pace, mayClaim bool) error {
 	if !inherits && !s.step().isDue {
 		w.completeAt = w.o.Now()
 		p.open = openPositions(s.sources)
+		if s.last.IsStopped {
+			return w.saveStopped(ctx, false)
+		}
 		return nil
 	}
 	p.sleeps = false
