@@ -48,8 +48,7 @@ func (c catalog) loadTable(r *http.Request) (any, error) {
 	}
 	refsOnly := snapshots == "refs"
 	arrived := c.o.Now()
-	outdated := c.refresh(r.Context(), name)
-	t, err := c.o.Tables.Find(name)
+	t, outdated, err := c.findRefreshed(r.Context(), name)
 	if err != nil {
 		return nil, err
 	}
@@ -75,11 +74,25 @@ func (c catalog) loadTable(r *http.Request) (any, error) {
 	return result, err
 }
 
-// refresh fails unless the lake has all that was acknowledged before the load.
-func (c catalog) refresh(ctx context.Context, name string) error {
+// findRefreshed returns a version of a table that has no part of a SQL statement. outdated is set if there is none in time.
+func (c catalog) findRefreshed(ctx context.Context, name string) (t lakestate.Table, outdated, err error) {
 	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
-	err := c.o.Refresh(ctx, name)
+	for {
+		outdated = c.refresh(ctx, name)
+		t, err = c.o.Tables.Find(name)
+		if err != nil || outdated != nil || t.HasStaleReads || !t.MaySplitLoad {
+			return t, outdated, err
+		}
+	}
+}
+
+// refresh fails unless the lake has all that was acknowledged before the load.
+func (c catalog) refresh(ctx context.Context, name string) error {
+	err := ctx.Err()
+	if err == nil {
+		err = c.o.Refresh(ctx, name)
+	}
 	const remedy = "To give engines the last snapshot instead, run 'tidemark table alter %[1]s --lake-stale-reads'"
 	switch {
 	case err == nil:

@@ -24,10 +24,12 @@ type committingTables struct {
 	location string
 	pending  bool
 	reads    int
+	// splitFor is the number of refreshes until the table has no part of a statement.
+	splitFor int
 }
 
 func (c *committingTables) Find(name string) (lakestate.Table, error) {
-	return lakestate.Table{Name: name, Location: c.location, Root: "s3://b/orders"}, nil
+	return lakestate.Table{Name: name, Location: c.location, Root: "s3://b/orders", MaySplitLoad: c.splitFor > 0}, nil
 }
 
 func (c *committingTables) Metadata(context.Context, lakestate.Table) ([]byte, error) {
@@ -59,6 +61,20 @@ func TestALoadCommitsFirstAndIsNotSentAgainWhileNothingChanges(t *testing.T) {
 
 	source.pending = true
 	require.Contains(t, serve(source.options(), nil, orders, "If-None-Match", tag).Body.String(), `"nextnext"`)
+}
+
+func TestALoadIsNotAnsweredWithAPartOfAStatement(t *testing.T) {
+	source := &committingTables{splitFor: 3}
+	var failure error
+	options := Options{Tables: source, Refresh: func(context.Context, string) error {
+		source.splitFor--
+		source.location += "x"
+		return failure
+	}}
+	require.Contains(t, serve(options, nil, orders).Body.String(), `"metadata-location":"xxx"`)
+	source.splitFor = 3
+	failure = context.DeadlineExceeded
+	require.Equal(t, http.StatusServiceUnavailable, serve(options, nil, orders).Code)
 }
 
 func TestSnapshotsRefsLeavesOutAllButTheCurrentSnapshot(t *testing.T) {

@@ -70,7 +70,10 @@ func (ts Tables) Find(name string) (lakestate.Table, error) {
 		return lakestate.Table{}, fmt.Errorf("%w: the rows of %s are still being copied to its lake; 'tidemark table sync %s' waits for that", lakestate.ErrNoTable, name, name)
 	}
 	root := strings.TrimSuffix(state.MetadataLocation, "/"+strings.TrimPrefix(state.MetadataKey, state.Prefix))
-	return lakestate.Table{ID: t.ID, Name: t.Name, Key: state.MetadataKey, Location: state.MetadataLocation, Root: root, HasStaleReads: t.Options.LakeStaleReads}, nil
+	return lakestate.Table{
+		ID: t.ID, Name: t.Name, Key: state.MetadataKey, Location: state.MetadataLocation, Root: root,
+		HasStaleReads: t.Options.LakeStaleReads, MaySplitLoad: state.MaySplitLoad,
+	}, nil
 }
 
 // Metadata reads a table's metadata file, which is JSON.

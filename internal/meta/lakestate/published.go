@@ -21,6 +21,8 @@ type Table struct {
 	Root string
 	// HasStaleReads says that a load commits no rows.
 	HasStaleReads bool
+	// MaySplitLoad is [State.MaySplitLoad].
+	MaySplitLoad bool
 }
 
 // Source finds the Iceberg tables that the catalog serves and the publisher announces.

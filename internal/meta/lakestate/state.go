@@ -43,6 +43,8 @@ type State struct {
 	Bytes int64 `json:"bytes,omitempty"`
 	// Backfilling is set until a lake that was added to a table has the rows that the table had. Engines must not read it yet.
 	Backfilling bool `json:"backfilling,omitempty"`
+	// MaySplitLoad means that the current snapshot may have a part of a SQL statement's rows. The catalog waits for a later one.
+	MaySplitLoad bool `json:"may_split_load,omitempty"`
 	// Dropped means that the lake is about to be deleted, and takes no more commits.
 	Dropped bool `json:"dropped,omitempty"`
 }

@@ -141,7 +141,7 @@ func (c *keyedChange) run(session Session, sets int, assigned []string) ([]int64
 	if err := c.lookUp(); err != nil {
 		return nil, err
 	}
-	if c.given.NumRows() > 1 && !isWhole() { // the commit does not check the keys that it leaves as they are
+	if c.given.NumRows() > 1 && !isWhole(w.ctx) { // the commit does not check the keys that it leaves as they are
 		return nil, conflict(w.table)
 	}
 	counts := make([]int64, sets)

@@ -34,7 +34,8 @@ type target struct {
 
 // copyRows commits the rows that were acknowledged before the round began. Buckets that fail do not hold up the others.
 func (r *round) copyRows(ctx context.Context, began time.Time) error {
-	pending, failed := r.host.targets(ctx, r.table.Table, r.lake, r.owner.copying.isFailing)
+	ends := r.chooseEnds(ctx)
+	pending, failed := ends.targets, ends.failed
 	for first := true; first || len(pending) > 0; first = false {
 		step := pending[:min(len(pending), bucketsPerCommit)]
 		stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
@@ -44,9 +45,11 @@ func (r *round) copyRows(ctx context.Context, began time.Time) error {
 		r.measure(changes)
 		changes = append(changes, r.writeShared(stepCtx, shared, failed)...)
 		pending = unfinished(pending, len(step), changes)
+		ends.noteChanges(changes)
 		var complete time.Time
 		if len(pending) == 0 && len(failed) == 0 {
 			complete = began
+			r.isWhole = ends.areWhole(stepCtx)
 		}
 		err := r.commit(stepCtx, changes, complete)
 		cancel()

@@ -2,7 +2,6 @@ package lakehost
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -52,8 +51,8 @@ func TestALostFileHoldsUpOnlyTheMergesOfItsBucket(t *testing.T) {
 
 // silentLeader never answers for one bucket.
 type silentLeader struct {
-	leaders Leaders
-	bucket  int32
+	Leaders
+	bucket int32
 }
 
 func (s silentLeader) HighWatermark(ctx context.Context, id meta.BucketID) (int64, error) {
@@ -61,11 +60,7 @@ func (s silentLeader) HighWatermark(ctx context.Context, id meta.BucketID) (int6
 		<-ctx.Done()
 		return 0, tableservice.Errorf(tableservice.Unavailable, "no answer")
 	}
-	return s.leaders.HighWatermark(ctx, id)
-}
-
-func (s silentLeader) WriteLakeAtLeader(ctx context.Context, id meta.BucketID, task json.RawMessage) (json.RawMessage, error) {
-	return s.leaders.WriteLakeAtLeader(ctx, id, task)
+	return s.Leaders.HighWatermark(ctx, id)
 }
 
 func TestABucketWithoutALeaderDoesNotCostTheOthersTheirFreshness(t *testing.T) {
@@ -73,7 +68,7 @@ func TestABucketWithoutALeaderDoesNotCostTheOthersTheirFreshness(t *testing.T) {
 	options.Buckets = 2
 	options.BucketKey = []string{"n"}
 	run(t, options, func(r *rig) {
-		r.host.leaders = silentLeader{leaders: r.Buckets, bucket: 1}
+		r.host.leaders = silentLeader{Leaders: r.Buckets, bucket: 1}
 		r.pass(5 * time.Minute)
 		seen := 0
 		for range 3 {

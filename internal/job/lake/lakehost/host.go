@@ -78,6 +78,8 @@ type Options struct {
 type Leaders interface {
 	// HighWatermark does not open an idle bucket.
 	HighWatermark(ctx context.Context, id meta.BucketID) (int64, error)
+	// BeginWholeRead waits for the SQL statements that are appending to a table. Its function reports that no other has begun to since.
+	BeginWholeRead(ctx context.Context, t *tablecatalog.Table) (isWhole func(context.Context) bool, _ error)
 	// WriteLakeAtLeader calls [Host.WriteBucket] there.
 	WriteLakeAtLeader(ctx context.Context, id meta.BucketID, task json.RawMessage) (json.RawMessage, error)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketable"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/lakestate"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 )
@@ -58,7 +59,8 @@ func (o *owner) catchesUpUnasked(ctx context.Context) bool {
 	return running != nil && o.await(ctx, running) == nil && o.host.has(ctx, view, t, missing)
 }
 
-// has reports whether the current lake has a table's newest schema and the trims of a view, and has reached some targets.
+// has reports whether the current lake has a table's newest schema and the trims of a view, has reached some targets, and has no part
+// of a statement.
 func (h *Host) has(ctx context.Context, view *meta.State, t *tablecatalog.Table, targets []target) bool {
 	lake, err := h.current(ctx, t.ID)
 	if err != nil || lake == nil || lake.SchemaID() < t.Newest().ID || lacksTrims(view, t.Table, lake) {
@@ -69,7 +71,8 @@ func (h *Host) has(ctx context.Context, view *meta.State, t *tablecatalog.Table,
 			return false
 		}
 	}
-	return true
+	state, err := lakestate.Get(h.o.Meta.View(), t.ID)
+	return err == nil && !state.MaySplitLoad
 }
 
 // lacksTrims reports whether a lake has rows that the table has lost, by a trim, to retention or with their partition.

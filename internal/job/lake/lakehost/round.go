@@ -37,6 +37,8 @@ type round struct {
 	outdated map[string]bool
 	// isLoaded is set if engines have asked for the round.
 	isLoaded bool
+	// isWhole says that the commit which completes the round leaves all rows of each SQL statement or none.
+	isWhole bool
 	// isMaintained is set once trims and compaction have nothing left to do.
 	isMaintained bool
 }
@@ -160,7 +162,8 @@ func (r *round) commit(ctx context.Context, changes []laketable.Change, complete
 		return err
 	})
 	endsBackfill := r.state.Backfilling && !complete.IsZero()
-	if err != nil || (next == r.lake && !endsBackfill) {
+	endsSplit := r.state.MaySplitLoad && r.isWhole && !complete.IsZero()
+	if err != nil || (next == r.lake && !endsBackfill && !endsSplit) {
 		return err
 	}
 	return r.publish(ctx, next, complete)
@@ -178,6 +181,12 @@ func (r *round) publish(ctx context.Context, next *laketable.Table, complete tim
 	if !complete.IsZero() {
 		s.CompleteMs = complete.UnixMilli()
 		s.Backfilling = false
+	}
+	switch {
+	case r.isWhole && !complete.IsZero():
+		s.MaySplitLoad = false
+	case tablecatalog.LastCommit(r.host.o.Meta.View(), r.table.ID) != 0 && hasAdvanced(r.lake, next):
+		s.MaySplitLoad = true
 	}
 	if err := r.swap(ctx, s); err != nil {
 		return err

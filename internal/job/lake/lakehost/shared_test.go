@@ -118,7 +118,7 @@ func TestABucketWithoutALeaderDoesNotHoldUpThoseThatShareItsFiles(t *testing.T) 
 		r.write(sequence(100, 150))
 		r.sync()
 		require.True(r, r.shares())
-		r.host.leaders = silentLeader{leaders: r.Buckets, bucket: 1}
+		r.host.leaders = silentLeader{Leaders: r.Buckets, bucket: 1}
 		r.write(sequence(150, 200))
 		r.pass(settle)
 		require.InDelta(r, 90, len(strings.Fields(r.inLake())), 9)

@@ -205,6 +205,11 @@ func (s *Buckets) HighWatermark(ctx context.Context, id meta.BucketID) (int64, e
 	return state.HighWatermark, err
 }
 
+// BeginWholeRead is [Access.BeginWholeRead], for those who read up to each [Buckets.HighWatermark].
+func (s *Buckets) BeginWholeRead(ctx context.Context, t *tablecatalog.Table) (isWhole func(context.Context) bool, _ error) {
+	return s.access.BeginWholeRead(ctx, t)
+}
+
 // LogStart returns the offset from which a bucket's log has the rows. Those before it, if any, are only in the lake.
 func (s *Buckets) LogStart(ctx context.Context, id meta.BucketID) (int64, error) {
 	state, err := s.BucketState(ctx, WireBucket(id))

@@ -124,10 +124,12 @@ func (l loadState) isWhole(lastCommit uint64) bool {
 }
 
 // BeginWholeRead waits for the loads into a table. Its function reports whether the reads since then had no part of a later one.
-func (s *Access) BeginWholeRead(ctx context.Context, t *tablecatalog.Table) (isWhole func() bool, _ error) {
+func (s *Access) BeginWholeRead(ctx context.Context, t *tablecatalog.Table) (isWhole func(context.Context) bool, _ error) {
 	if err := s.awaitLoadsToRead(ctx, t.Name); err != nil {
 		return nil, err
 	}
 	before := s.loadStateOf(s.meta.View(), t.ID)
-	return func() bool { return s.catchUp(ctx) && before.isWhole(tablecatalog.LastCommit(s.meta.View(), t.ID)) }, nil
+	return func(ctx context.Context) bool {
+		return s.catchUp(ctx) && before.isWhole(tablecatalog.LastCommit(s.meta.View(), t.ID))
+	}, nil
 }
