@@ -4,7 +4,7 @@ import warnings
 from collections.abc import Callable
 
 import pyarrow as pa
-from support import ServerTest, shell
+from support import ServerTest, restart, shell
 
 import tidemark
 
@@ -94,6 +94,12 @@ class WarningsTest(ServerTest):
         for query in f"from memory.{view}", f"from histogram({view}, n)", f"from histogram('{view}', n)":
             with self.subTest(query):
                 self.assertRaises(tidemark.OutdatedError, self.db.sql, query)
+        self.assertRaisesRegex(tidemark.OutdatedError, remedy, self.db.sql, "from query_table($1)", [view])
+        self.assertEqual(self.db.sql("select count(*) from query_table($1)", [name]).fetchall(), [(2,)])
+        computed = f"from query_table('{view[:3]}' || '{view[3:]}')"
+        self.assertRaisesRegex(tidemark.OutdatedError, remedy, self.db.sql, computed)
+        self.assertRegex(shell(f'! tidemark sql "{computed}" 2>&1'), remedy)
+        self.assertRegex(shell(f'! psql -Xc "select * {computed}" 2>&1'), remedy)
         for command in f"tidemark read {view}", f"tidemark get {view} 1", f"tidemark sql '{total}'", f"psql -Xc '{total}'":
             self.assertRegex(shell(f"! {command} 2>&1"), remedy)
         self.assertIn("55000", shell(f"! psql -Xv VERBOSITY=verbose -c '{total}' 2>&1"))
@@ -114,6 +120,22 @@ class WarningsTest(ServerTest):
         self.db.views.wait(view + "v")
         self.assertEqual(self.of_sql("select sum(n) from @_vv"), [])
         self.db.sql(f"drop materialized view {view} cascade")
+
+    def test_reads_of_a_stopped_view_fail_at_once_after_a_restart(self) -> None:
+        name, view = self.name, self.name + "_v"
+        self.db.write(name, pa.table({"id": [1], "amount": ["5"]}), primary_key="id")
+        self.db.views.create(view, f"select id, amount::int as n from {name}")
+        self.db.write(name, pa.table({"id": [2], "amount": ["n/a"]}))
+        self.assertRaises(tidemark.ViewStoppedError, self.db.views.wait, view)
+        restart()
+        self.assertRaisesRegex(tidemark.OutdatedError, "is stopped", self.db.get, view, 1)
+        self.db.views.pause(view)
+        self.db.views.resume(view)
+        self.assertRaisesRegex(tidemark.OutdatedError, "is stopped", self.db.get, view, 1)
+        self.db.delete(name, 2)
+        self.db.views.wait(view)
+        self.assertEqual(self.db.table(view).count_rows(), 1)
+        self.db.views.delete(view)
 
     def test_a_view_that_cannot_be_built_anew_fails_reads_and_can_be_paused(self) -> None:
         name, view = self.name, self.name + "_v"

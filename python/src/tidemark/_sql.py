@@ -51,6 +51,7 @@ _INTERNAL_TABLE = re.compile("__(old|new|load)_")
 _TRANSACTION_WORDS = {"begin": True, "start": True, "commit": False, "end": False, "rollback": False, "abort": False}
 _MAX_ATTEMPTS = 20  # of a statement whose rows others change meanwhile
 _MISSING_TABLE = re.compile(r"Table with name (.*?) does not exist")
+_BLOCKED_TABLE = re.compile(r'Table with name "?__tidemark_outdated_([0-9]+)')
 
 _Opener = Callable[[str], tuple[Description, Source]]  # takes a name without the default database
 
@@ -373,29 +374,42 @@ class Engine:
         with self._lock:
             statements = _with_definitions(statement, self._definitions)
         statements += [view.statement for view in views.values()]
-        self._refuse_outdated(statements, [each for each in opened if each[0].name != full_name(changed)])
+        blocked = self._refuse_outdated(cursor, statements, [each for each in opened if each[0].name != full_name(changed)])
         described = [table for table, _ in opened]
         text = for_columns(text, statements, described, parameters, self.search_path, collations, views)
         collations.check_unscanned(cursor)
         try:
             result = run_with_parameters(cursor, text, parameters)
         except sys.modules["duckdb"].CatalogException as error:
+            if missing := _BLOCKED_TABLE.search(str(error)):
+                refuse_outdated(blocked[int(missing[1])])
             raise _with_suggestion(error, self._list_tables) from None
         self._remember(statement, cursor, frames)
         return result
 
-    def _refuse_outdated(self, statements: list[Statement], opened: list[tuple[Description, Source]]) -> None:
-        """Takes a statement with the views that it reads."""
+    def _refuse_outdated(
+        self, cursor: "duckdb.DuckDBPyConnection", statements: list[Statement], opened: list[tuple[Description, Source]]
+    ) -> list[Description]:
+        """Takes a statement with the views that it reads.
+
+        Only DuckDB knows which tables a computed name stands for. So the cursor fails to bind each outdated one that it may, with
+        an error that has its position in the result.
+        """
+        blocked: list[Description] = []
         with self._lock:
             is_accepted = _STALE_READS in map(str.lower, self._settings)
         if is_accepted or statements[0].keyword(0) in ("describe", "desc", "show"):
-            return
+            return blocked
         for table, source in opened:
-            if not table.read_warnings or source.connection.stale_reads:
+            if source.connection.stale_reads or not any("refusal" in each for each in table.read_warnings):
                 continue
-            is_mentioned = any(_mentions(each.text, table.path[1]) for each in statements)
-            if is_mentioned and reads(statements, table, table.path[0] in ("default", *self.search_path())):
+            if not reads(statements, table, table.path[0] in ("default", *self.search_path())):
+                continue
+            if any(_mentions(each.text, table.path[1]) for each in statements):
                 refuse_outdated(table)
+            cursor.execute(f"SET VARIABLE {quote_name(_registered(source.name))} = 'FROM __tidemark_outdated_{len(blocked)}'")
+            blocked.append(table)
+        return blocked
 
     def _cut_reporter(self) -> Callable[[str], None]:
         """Returns what is told of nanoseconds that DuckDB is about to drop."""
