@@ -114,7 +114,8 @@ func (st *stage) clear() {
 // queue adds the bytes of a batch, which may be in two parts. Growing leaves the buffers that were queued before as they are.
 func (st *stage) queue(header, payload []byte) {
 	size := len(header) + len(payload)
-	if size > smallBatchBytes {
+	isOnlyBuffer := len(st.buffers) == 0 && len(payload) == 0
+	if size > smallBatchBytes || isOnlyBuffer {
 		st.buffers = append(st.buffers, header)
 		if len(payload) > 0 {
 			st.buffers = append(st.buffers, payload)
