@@ -106,6 +106,69 @@ class Declared(unittest.TestCase):
         self.ours.execute("create view as_text as select max(u) from tickets")
         self.assertEqual(outcome(connect(self.port), "table as_text"), [("low",)])
 
+    def test_padding_counts_nowhere_beside_other_text(self) -> None:
+        self.same(
+            "create table wide (c char(4)); create table narrow (c char(3)); create table loose (id int, t text)",
+            "create table keyed (id int primary key, t varchar(2), c char(4), list text[])",
+            "insert into wide values ('a')",
+            "insert into narrow values ('a')",
+            "insert into loose select 1, * from wide",
+            "insert into keyed select 1, c, c, array[c] from wide",
+            "select * from loose, keyed",
+            "update loose set t = narrow.c from narrow returning t",
+            "update keyed set t = c where id = 1",
+            "select * from loose, keyed",
+            "insert into keyed (id, t) select 1, c from narrow on conflict (id) do update set t = excluded.t, c = coalesce(excluded.c, keyed.c)",
+            "merge into keyed using wide on false when not matched then insert (id, t) values (2, wide.c)",
+            "select * from keyed order by id",
+            "select c from wide union select c from keyed union select 'abcd' order by 1",
+            "select coalesce(c, '-') from keyed order by id",
+            "select coalesce(c, 'unknown'), count(distinct (c, id)) from keyed group by 1 order by 1",
+            "select rtrim(c) from wide intersect select rtrim(c) from narrow",
+            "create table united as select c from wide union all select c from narrow",
+        )
+        for operator in "union", "intersect", "except", "except all":
+            self.refused(*(f"select c from wide {operator} select {other}" for other in ("c from narrow", "'a'", "t from loose")))
+        both = "select c from wide union all select c from narrow"
+        self.refused(f"select distinct c from ({both}) x", f"{both} order by 1", f"create view mixed as {both}", "select distinct c from united")
+        self.refused("select t from loose union all select c from wide", "select coalesce(t, c) from keyed")
+        self.refused("select id from keyed where coalesce(c, 'x') = 'x'", "select count(*) from keyed group by coalesce(c, 'a')")
+
+    def test_a_copy_of_a_table_keeps_lengths_and_labels(self) -> None:
+        self.same("create type mood as enum ('sad', 'ok')", "create table moods (m mood, v varchar(3), c char(2))", "insert into moods values ('ok', 'a', 'a')")
+        for at, query in enumerate(["select * from moods", "select coalesce(m, 'ok') as m, v, c from moods union all table moods"]):
+            self.same(f"create table moods{at} as {query}")
+            self.same(*(f"insert into moods{at} values ({row})" for row in ("'meh', '', ''", "'ok', 'abcd', ''", "'ok', '', 'abc'", "'sad', 'abc', 'a '")))
+            self.same(f"select * from moods{at} where c = 'a' order by v")
+            self.refused(f"select max(m) from moods{at}")
+        self.same("create table names as select v from moods", "insert into names values ('abcd')")
+        self.same("create table longer as select v from moods union all select 'abcd'", "insert into longer values ('abcde')")
+        self.assertEqual(outcome(self.ours, "insert into moods values ('ok', 'ab    ', '')"), "22001")  # PostgreSQL cuts the spaces
+
+    def test_a_series_of_integers_sums_to_a_bigint(self) -> None:
+        self.same("create table spans (a int, b bigint, s text)", "insert into spans values (2, 2, 'ab')")
+        for bounds in "1, 2", "1, 5, 3", "1::smallint, 2", "1, 2::bigint", "1, a", "1, b", "1, length(s)", "1, (select max(a) from spans)":
+            self.same(f"select sum(n) / 2 from spans, generate_series({bounds}) g(n)")
+        self.same(
+            "select sum(n) / 2 from generate_series(1, 2) n",
+            "select n, x from generate_series(1, 2) n, unnest(array['a']) x order by 1",
+            "select sum(generate_series.generate_series) / 2 from generate_series(1, 2)",
+            "select sum(j) / 3 from generate_series(1, 2) a(i), generate_series(1, i) b(j)",
+            "select sum(n) / 2 from (select generate_series(1, 2) as n) g",
+            "select sum(n) / 2 from (select generate_subscripts(array[5, 6], 1) as n) g",
+            "select sum(1) from generate_series(timestamp '2026-01-01', timestamp '2026-01-03', interval '1 day')",
+        )
+        numbered = "select sum(n) / 2, sum(i) / 2 from generate_series(1, 2) with ordinality g(n, i)"
+        self.assertIn(outcome(self.ours, numbered), (outcome(self.theirs, numbered), NOT_SUPPORTED))  # the latter with DuckDB 1
+        for kind in "table", "view", "materialized view":
+            name = kind.replace(" ", "_")
+            self.same(f"create {kind} {name}_series as select n from spans, generate_series(1, a) g(n)", f"select sum(n) / 2 from {name}_series")
+
+    def test_a_text_with_a_fraction_is_no_integer(self) -> None:
+        for text in "1.5", "1e2", " -12 ":
+            self.same(f"select '{text}'::int", f"select t::bigint from (values ('{text}')) v(t)", f"select ('{{\"a\": \"{text}\"}}'::jsonb ->> 'a')::smallint")
+        self.same("select 1.5::int, x::int from (values (2.5)) v(x)")
+
     def test_numbers_are_rounded_for_their_column_and_misfits_have_postgresqls_codes(self) -> None:
         self.same(
             "create table amounts (id int primary key, n int not null, d numeric(9, 2), x float8)",
@@ -147,20 +210,28 @@ class Declared(unittest.TestCase):
         self.ours.execute("set skip_constraints = on")
         self.assertEqual([outcome(self.ours, each) for each in statements], [None] * len(statements))
 
-    def test_a_repeatable_read_fails_only_if_what_it_has_read_changes(self) -> None:
+    def test_a_repeatable_read_fails_only_if_its_tables_have_changed_since_its_first_query(self) -> None:
         other = connect(self.port)
         other.execute("create table left_side (n int); create table right_side (n int primary key); create view over_left as select * from left_side")
-        first = "select sum(n) from over_left"
-        for changed, second, fails in (
-            ("right_side", "select sum(n) from right_side", False),
-            ("left_side", "select count(*) from right_side", True),
-            ("left_side", first, True),
-            ("left_side", "select 1 + 1", False),
+        left, right = "select sum(n) from over_left", "select sum(n) from right_side"
+        for first, change, second, fails in (
+            (left, "insert into right_side values (1)", right, True),
+            (left, "select 1", right, False),
+            (left, "insert into left_side values (1)", right, True),
+            (left, "insert into left_side values (1)", left, True),
+            (left, "insert into left_side values (2)", "select 1 + 1", False),
+            (right, "select 1", left, False),
+            (right, "delete from left_side where n = 2", left, True),
+            (right, "truncate left_side", left, True),
+            (right, "select 1", left, False),
+            ("select 1", "delete from right_side", right, True),
+            ("select 1", "insert into left_side values (1)", right, False),
+            ("show timezone", "insert into right_side values (2)", right, False),
         ):
-            with self.subTest(changed=changed, second=second):
+            with self.subTest(first=first, change=change, second=second):
                 self.ours.execute("begin isolation level repeatable read")
                 self.ours.execute(first)
-                other.execute(f"insert into {changed} values (1)".encode())
+                other.execute(change.encode())
                 self.assertEqual(outcome(self.ours, second) == NOT_SERIALIZABLE, fails)
                 self.ours.execute("rollback")
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -13,8 +14,10 @@ import (
 //
 // A table's version is taken before its first read, and versions never recur. From the second query on, all versions are compared
 // after each read. If none has changed, each table was the same from its first read until now, so all reads saw the state that
-// the tables had when the last version was taken. The first query alone is never refused.
+// the tables had when the last version was taken. That is their state at the first query, since a table that a later query adds
+// must not have changed since then. The first query alone is never refused.
 type readSet struct {
+	start *tableservice.Moment // of the first query
 	// versions has one for each table by its full name, or "" if it has none.
 	versions map[string]string
 	queries  int
@@ -26,24 +29,31 @@ func (c *session) repeatsReads() bool {
 }
 
 // noteReads must run before a query reads its tables.
-func (c *session) noteReads(ctx context.Context, t tokens) {
-	if !c.repeatsReads() {
-		return
+func (c *session) noteReads(ctx context.Context, t tokens) error {
+	if !c.repeatsReads() || t.begins("show") {
+		return nil
+	}
+	plans := c.server.o.Tables.Plans
+	reads := &c.tx.reads
+	isFirst := reads.start == nil
+	if isFirst {
+		*reads = readSet{start: plans.Moment(ctx), versions: map[string]string{}}
 	}
 	tables := c.tablesNamed(ctx, t)
-	if len(tables) == 0 {
-		return
-	}
-	reads := &c.tx.reads
-	reads.queries++
-	if reads.versions == nil {
-		reads.versions = map[string]string{}
+	if isFirst || len(tables) > 0 {
+		reads.queries++
 	}
 	for _, name := range tables {
-		if _, isKnown := reads.versions[name]; !isKnown {
-			reads.versions[name] = c.server.o.Tables.Plans.Version(ctx, name)
+		if _, isKnown := reads.versions[name]; isKnown {
+			continue
 		}
+		version := plans.Version(ctx, name)
+		if !isFirst && version != "" && !plans.IsUnchangedSince(ctx, name, reads.start) {
+			return changedError(name)
+		}
+		reads.versions[name] = version
 	}
+	return nil
 }
 
 // checkReads must run after a query has read some rows, and before the client may rely on them.
@@ -68,15 +78,20 @@ func (c *session) checkReadsBeforeWrite() error {
 	return err
 }
 
+const isolationAdvice = "run the transaction again, read with one query, or use READ COMMITTED"
+
+func changedError(table string) error {
+	return errorf("40001", "could not serialize access, since table %q has changed; %s", table, isolationAdvice)
+}
+
 func (c *session) compareVersions(ctx context.Context) error {
-	const advice = "run the transaction again, read with one query, or use READ COMMITTED"
 	versions := c.tx.reads.versions
 	for _, name := range slices.Sorted(maps.Keys(versions)) {
 		if versions[name] == "" {
-			return errorf("40001", "could not serialize access, since a change of %q cannot be ruled out; %s", name, advice)
+			return errorf("40001", "could not serialize access, since a change of %q cannot be ruled out; %s", name, isolationAdvice)
 		}
 		if c.server.o.Tables.Plans.Version(ctx, name) != versions[name] {
-			return errorf("40001", "could not serialize access, since table %q has changed; %s", name, advice)
+			return changedError(name)
 		}
 	}
 	return nil

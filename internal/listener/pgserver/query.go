@@ -31,6 +31,9 @@ func (c *session) startQuery(st *statement, values []pgtypes.Value) (*rows, erro
 }
 
 func (c *session) answer(r *rows, st *statement, values []pgtypes.Value) error {
+	if err := c.noteReads(r.call.ctx, st.tokens); err != nil {
+		return err
+	}
 	if batch, err := c.ownResult(st.tokens); batch != nil || err != nil {
 		if err != nil {
 			return err
@@ -47,7 +50,6 @@ func (c *session) answer(r *rows, st *statement, values []pgtypes.Value) error {
 	} else if q != nil {
 		return c.cancelOthers(r, q, st, values)
 	}
-	c.noteReads(r.call.ctx, st.tokens)
 	if isAnswered, err := c.startSelection(r, st, values); isAnswered || err != nil {
 		return err
 	}

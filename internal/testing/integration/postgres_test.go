@@ -192,7 +192,12 @@ func TestPostgres_ARepeatableReadFailsOnceItsTableHasChanged(t *testing.T) {
 	f.db = f.connect("")
 	f.expect("begin", "[]", count, "[[5]]")
 	f.write(people, `[6,"z"]`)
-	f.expect(count, "[[6]]")
+	f.expect(count, "[[6]]", "commit", "[]")
+
+	const begin = "begin isolation level repeatable read"
+	f.expect(begin, "[]", "select 1", "[[1]]", count, "[[6]]", "commit", "[]", begin, "[]", "select 1", "[[1]]")
+	f.write(people, `[7,"w"]`)
+	f.expect(count, "40001")
 }
 
 func TestPostgres_CursorsAndCopyGiveEachRowOnce(t *testing.T) {

@@ -4,10 +4,13 @@ DuckDB would silently round a number or time to its column's type. So those reac
 them exactly or refuses them. DuckDB makes the casts that lose nothing, or that need the statement's time zone.
 """
 
+import dataclasses
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import pyarrow as pa
 
+from ._connection import Description
 from ._pushdown import quote_name, quote_text
 from ._sqltypes import is_duckdb_1
 
@@ -15,6 +18,30 @@ _INTEGERS = {f"{sign}{size}" for sign in ("", "u") for size in ("tinyint", "smal
 _NUMBERS = {*_INTEGERS, "decimal", "float", "double"}
 _BELOW_MICROSECONDS = r":\d\d\.\d{6}\d*[1-9]"
 _HEX_BYTEA = r"\\x([0-9a-fA-F]{2}){2,}"
+
+
+@dataclasses.dataclass(frozen=True)
+class TextColumn:
+    """What PostgreSQL would know of a column of a query's result, and DuckDB does not."""
+
+    name: str = ""  # in lower case
+    is_padded: bool = False  # as a char(n) is
+    metadata: Mapping[bytes, bytes] = dataclasses.field(default_factory=dict)  # for a new table
+
+
+def text_columns_of(names: Sequence[str], known: Sequence[TextColumn]) -> list[TextColumn]:
+    """Returns one for each column of a result. Their numbers can differ, as when a * leaves out hidden columns."""
+    if len(known) == len(names):
+        return list(known)
+    by_name = {each.name: each for each in known}
+    return [by_name.get(name.lower(), TextColumn()) for name in names]
+
+
+def assigned(value: str, given: Any, source: TextColumn, table: Description, column: pa.Field) -> str:
+    """Is `for_column`, but a char(n) loses its padding in a column of other text."""
+    if source.is_padded and not table.text_types.get(column.name, {}).get("padded"):
+        value = {"VARCHAR": f"rtrim({value}, ' ')", "VARCHAR[]": f"[rtrim(element, ' ') FOR element IN {value}]"}.get(str(given), value)
+    return for_column(value, given, column)
 
 
 def for_column(value: str, given: Any, column: pa.Field) -> str:

@@ -1,6 +1,6 @@
 """Computes the rows of a statement that changes rows. The server stores them only if the old ones are unchanged."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -10,7 +10,7 @@ from ._connection import Description, Document
 from ._errors import InvalidError
 from ._pushdown import quote_name
 from ._scan import POSITION, Source
-from ._sqlcasts import for_column
+from ._sqlcasts import TextColumn, assigned, text_columns_of
 from ._sqlchangequery import END_MARK, TARGET, ChangeQuery
 from ._sqlclauses import Clauses, changed_table, clauses_of
 from ._sqlresult import Rows, rows_of
@@ -80,6 +80,7 @@ class Change:
         self._query = ChangeQuery(found, self._table, names, types_parameters, rounds)
         self.name = self._table.name
         self.pending: pa.Table | None = None  # rows that replace those of their keys, and that the table lacks so far
+        self.text_columns: Sequence[TextColumn] = ()
         self.command = found.target.command
         self.has_returning = bool(found.returning)
         self.returned_from = len(self._query.outputs)  # the index of RETURNING's first column
@@ -95,9 +96,10 @@ class Change:
         if query.end_at and str(relation.types[query.end_at]) != END_MARK:
             raise InvalidError("Parser Error: INSERT has more values than columns")
         values = [f"#{at}" for at in range(1, len(relation.columns) + 1)]
+        sources = text_columns_of(relation.columns, self.text_columns)
         for at, column in enumerate(query.outputs.values()):
             if column is not None:
-                values[at] = for_column(values[at], relation.types[at], column)
+                values[at] = assigned(values[at], relation.types[at], sources[at], table, column)
         values[0] += "::INTEGER"
         named = (f"{value} AS {quote_name(name)}" for value, name in zip(values, relation.columns, strict=True))
         request: Document = {

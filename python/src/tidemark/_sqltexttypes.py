@@ -6,6 +6,7 @@ The server's package texttype says how each type compares.
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields
+from itertools import chain
 from typing import Any
 
 from ._connection import Document
@@ -99,11 +100,18 @@ class TextComparisons:
         for node in self._lineage.tree.nodes if self._types else ():
             ordered = [*range_operands(self._lineage, node), *sorted_values(self._lineage, node)]
             found.update(each for each in self._types_of(ordered) if not each.keeps_order)
-            found.update(each for each in self._types_of(self._grouped(node)) if not each.keeps_equality)
+            found.update(each for each in self._types_of(chain(*self._grouped(node))) if not each.keeps_equality)
             for one, other in self._compared(node):
                 found.update(each for each in self._types_of(one) if not self._is_same_beside(each, other))
             found.update(self._misread(node))
         return sorted(each.warning() for each in found)
+
+    def keys(self, node: Node) -> Iterator[Sequence[Source]]:
+        """Yields the sources of each value that a node compares, groups or sorts."""
+        yield from self._grouped(node)
+        yield from (one for one, _ in self._compared(node))
+        if node.expression.kind != "STAR":
+            yield sorted_values(self._lineage, node)
 
     def _types_of(self, sources: Iterable[Source]) -> list[TextType]:
         origins = self._lineage.origins(sources)
@@ -123,20 +131,20 @@ class TextComparisons:
     def _columns(self, node: Node, name: str | None = None) -> list[Source]:
         return [source for each in self._lineage.outputs(node) if name in (None, each.name) for source in each.sources]
 
-    def _grouped(self, node: Node) -> Iterator[Source]:
-        """Yields what a node compares only with other values of the same expression."""
-        yield from node.partitions
+    def _grouped(self, node: Node) -> Iterator[Sequence[Source]]:
+        """Yields the sources of each value that a node compares only with other values of the same expression."""
+        yield from ([each] for each in node.partitions)
         for group in node.groups:
-            yield from self._lineage.keyed_by(group, node) if group.integer else [group]
+            yield self._lineage.keyed_by(group, node) if group.integer else [group]
         if node.get("distinct") or node.function in _GROUPING:
-            yield from node.arguments
+            yield from ([value] for each in node.arguments for value in each.row_values or [each])
         is_union_all = node.get("union_all") or (node.get("setop_all") and node["setop_type"].startswith("UNION"))
         if node.groups_by_all or (node.branches and not is_union_all):
-            yield from self._columns(node)
+            yield from (each.sources for each in self._lineage.outputs(node))
         for modifier in node.modifiers:
             if modifier.type == "DISTINCT_MODIFIER":
-                keys = [each for key in modifier["distinct_on_targets"] for each in self._lineage.keyed_by(key, node)]
-                yield from keys or self._columns(node)
+                keys = [self._lineage.keyed_by(key, node) for key in modifier["distinct_on_targets"]]
+                yield from keys or (each.sources for each in self._lineage.outputs(node))
 
     def _compared(self, node: Node) -> Iterator[tuple[Sequence[Source], Sequence[Source]]]:
         """Yields the two sides of each comparison, in both orders."""

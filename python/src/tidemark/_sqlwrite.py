@@ -4,7 +4,7 @@ DELETE is here only for a cluster that has a node of release 0.10.0. Otherwise i
 """
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -14,7 +14,7 @@ from pyarrow import flight
 from ._connection import Connection, Description, Document, command
 from ._errors import AbortedError, Error, InvalidError, UnavailableError, translated
 from ._pushdown import quote_name
-from ._sqlcasts import for_column
+from ._sqlcasts import TextColumn, assigned, text_columns_of
 from ._sqlfilter import Run, filter_of
 from ._sqlresult import Rows, rows_of
 from ._sqltarget import CREATE, INSERT, VIEW_COMMANDS, Target
@@ -40,6 +40,7 @@ class Write:
         self.name = name
         self._table = table
         self._reads_table = reads_table
+        self.text_columns: Sequence[TextColumn] = ()
         self.upserts = False  # the server is told that an INSERT may overwrite rows
 
     def compute(self, run: Run, parameters: Any) -> tuple[Document, Rows]:
@@ -70,7 +71,7 @@ class Write:
         if table.primary_key:
             keys = list(dict.fromkeys(filter(None, [*table.primary_key, table.options.get("version_column")])))
             found = run(f"SELECT {', '.join(map(quote_name, keys))} {matching}", parameters)
-            return request, rows_of(_as_columns(found, [table.schema.field(key) for key in keys]))
+            return request, rows_of(self._as_columns(found, table, [table.schema.field(key) for key in keys]))
         run(f"SELECT 1 {matching} LIMIT 0", parameters)  # for its errors
         request["where"], values = filter_of(matching, table, run, parameters)
         return request, values
@@ -86,7 +87,10 @@ class Write:
         names = [*given, *relation.columns[len(given) :]]
         if len(set(map(str.lower, names))) < len(names):
             raise InvalidError(f"the columns ({', '.join(names)}) need different names; give them others with AS")
-        return rows_of(relation.project(", ".join(f"#{at} AS {quote_name(name)}" for at, name in enumerate(names, 1))))
+        schema, batches = rows_of(relation.project(", ".join(f"#{at} AS {quote_name(name)}" for at, name in enumerate(names, 1))))
+        pairs = zip(schema, text_columns_of(relation.columns, self.text_columns), strict=True)
+        fields = (field.with_metadata({**(field.metadata or {}), **source.metadata}) if source.metadata else field for field, source in pairs)
+        return pa.schema(fields), batches
 
     def _inserted(self, relation: "duckdb.DuckDBPyRelation", table: Description) -> "duckdb.DuckDBPyRelation":
         names = relation.columns if self._target.by_name else self._target.columns or table.schema.names
@@ -97,13 +101,13 @@ class Write:
         fields = [field_of(table, name) for name in names]
         if len({field.name for field in fields}) < len(fields):
             raise InvalidError(f"the columns ({', '.join(names)}) name one twice")
-        return _as_columns(relation, fields)
+        return self._as_columns(relation, table, fields)
 
-
-def _as_columns(relation: "duckdb.DuckDBPyRelation", fields: list[pa.Field]) -> "duckdb.DuckDBPyRelation":
-    pairs = enumerate(zip(relation.types, fields, strict=True), 1)
-    values = (f"{for_column(f'#{at}', kind, field)} AS {quote_name(field.name)}" for at, (kind, field) in pairs)
-    return relation.project(", ".join(values))
+    def _as_columns(self, relation: "duckdb.DuckDBPyRelation", table: Description, fields: list[pa.Field]) -> "duckdb.DuckDBPyRelation":
+        sources = text_columns_of(relation.columns, self.text_columns)
+        columns = enumerate(zip(relation.types, sources, fields, strict=True), 1)
+        values = (f"{assigned(f'#{at}', kind, source, table, field)} AS {quote_name(field.name)}" for at, (kind, source, field) in columns)
+        return relation.project(", ".join(values))
 
 
 def field_of(table: Description, name: str) -> pa.Field:

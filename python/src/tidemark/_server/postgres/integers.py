@@ -4,6 +4,7 @@ import re
 
 from ..._lineage import Lineage
 from ..._node import Node
+from ..._sqltypes import is_duckdb_1
 from ..._tree import TEXT, UNTYPED, Tree, is_untyped, sql_of
 from ..formulas import Formula
 from .corrections import is_written, keep_written
@@ -16,6 +17,7 @@ _NUMERIC = "DECIMAL(20, 0)"  # with up to 18 digits, DuckDB would not widen a pr
 _EXTRACTED = {"epoch": "DECIMAL(24, 6)", "julian": "DOUBLE"}
 # These give a bigint here and an integer in PostgreSQL, so their sum would be a numeric and not a bigint.
 _COUNTING = ("length", "char_length", "character_length", "octet_length", "bit_length", "strpos", "position", "array_length", "ntile")
+_COUNTING_IF_STRICT = ("cardinality", "generate_subscripts", "json_array_length")  # which older views lack
 _KEEPS_KIND = {"+", "-", "*", "%", "mod", "abs", "round", "trunc", "floor", "ceil", "ceiling", "sign", "avg"}
 
 
@@ -72,11 +74,13 @@ class _Retyping:
         self._done: dict[int, Node] = {}  # the calls that have got a cast
 
     def apply(self) -> None:
+        if self._session.is_strict and is_duckdb_1() and self._calls("sum") and "ordinality" in self._tree.statement.words:
+            self._tree.lacks_types = True  # it shows no plan of such a query
         self._cast_date_parts()
         self._cast_counts()
         self._cast_percentiles()
         # Each change may alter the operands of the others. A rule waits until those before it have nothing left to do.
-        while self._cast_roundings() or self._cast_sums() or self._divide():
+        while self._cast_series() or self._cast_roundings() or self._cast_sums() or self._divide():
             pass
         self._cast_signs()
 
@@ -91,6 +95,8 @@ class _Retyping:
         inner = node
         for outer in tree.ancestors(node):
             if outer.function in ("/", "sum") or outer.type == "EXPRESSION_LIST":
+                return True
+            if outer.function == "generate_series" and self._session.is_strict:
                 return True
             if outer.type == "SELECT_NODE":
                 is_read = self._session.stores_result or outer is not tree.query
@@ -126,10 +132,36 @@ class _Retyping:
             return _EXTRACTED.get((call.arguments[0].text or "").lower(), _NUMERIC)
         return "DOUBLE"
 
+    def _has_sums_or_stores(self) -> bool:
+        """Only then can it matter whether a value is an integer or a bigint."""
+        return self._session.stores_result or bool(self._calls("sum"))
+
+    def _cast_series(self) -> bool:
+        """DuckDB's are always of bigint."""
+        if not (self._session.is_strict and self._session.can_change and self._has_sums_or_stores()):
+            return False
+        tree = self._tree
+        calls = self._calls("generate_series")
+        type_of = tree.types(operand for node in calls for operand in node.arguments)
+        kinds = [(node, set(map(type_of, node.arguments)) - {TEXT, UNTYPED}) for node in calls]
+        found = [node for node, each in kinds if each and each.issubset(SMALL_INTEGERS)]
+        for call in found:
+            table = tree.parent(call)
+            if table.type != "TABLE_FUNCTION":
+                self._cast([(call, "INTEGER[]")])
+                continue
+            inner = table.but(alias="", column_name_alias=[])
+            tree.replace_table(table, "(SELECT * REPLACE (CAST(generate_series AS INTEGER) AS generate_series) FROM series)")
+            table.query["from_table"] = inner
+            table["alias"] = table.alias or "generate_series"
+            self._done[id(call)] = call
+        return bool(found)
+
     def _cast_counts(self) -> None:
-        if not self._session.stores_result and not self._calls("sum"):
+        if not self._has_sums_or_stores():
             return
-        counts = list(filter(self._matters, self._calls(*_COUNTING)))
+        names = _COUNTING + _COUNTING_IF_STRICT if self._session.is_strict else _COUNTING
+        counts = list(filter(self._matters, self._calls(*names)))
         differences = [node for node in self._calls("-") if len(node.arguments) == 2 and not any(each.integer for each in node.arguments)]
         differences = list(filter(self._matters, differences))
         type_of = self._tree.types(operand for node in differences for operand in node.arguments)

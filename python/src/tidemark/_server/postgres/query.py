@@ -12,10 +12,13 @@ import pyarrow as pa
 from ..._connection import Description, Document
 from ..._pushdown import quote_name, quote_text
 from ..._sql import Engine
+from ..._sqlcasts import TextColumn
+from ..._sqlchange import Change
 from ..._sqlresult import Rows, rows_of
 from ..._sqltables import full_name
 from ..._sqltarget import CREATE_PLAIN_VIEW, CREATE_VIEW, target_of
 from ..._sqlview import with_column_names
+from ..._sqlwrite import Write
 from ..._statement import Statement, split
 from ..._tree import type_name
 from ..._warnings import warn
@@ -64,7 +67,7 @@ class PostgresQuery(Query):
         self._counting_text = ""
         self._placeholders: dict[str, bool] | None = None  # unless the statement creates a table with the setting
         self._null_searches: list[str] = []
-        self._declared: list[dict[str, str]] = []
+        self._text_columns: list[TextColumn] = []
         is_described = not all("text" in each for each in self._parameters)
         change = engine.find_change(Statement(self._written), {}, types_parameters=is_described, rounds=self._settings[SETTING] == "on")
         if change:
@@ -105,11 +108,9 @@ class PostgresQuery(Query):
     def run_write(self, values: pa.Table | None) -> tuple[Document, Rows]:
         sent = target_of(Statement(self._as_sent))
         if sent is None or sent.command not in (CREATE_VIEW, CREATE_PLAIN_VIEW):
-            request, (schema, batches) = super().run_write(values)
-            if len(self._declared) == len(schema):
-                pairs = zip(schema, self._declared, strict=True)
-                schema = pa.schema(field.with_metadata((field.metadata or {}) | more) if more else field for field, more in pairs)
-            return request, (schema, batches)
+            if isinstance(self.write, Write | Change):
+                self.write.text_columns = self._text_columns
+            return super().run_write(values)
         written = with_column_names(sent.rest, sent.path[-1], sent.columns)
         dialect: Document | None = {SETTING: self._settings[SETTING] == "on", "search_path": self._objects.catalog.path}
         if dialect and dialect[SETTING]:
@@ -172,7 +173,7 @@ class PostgresQuery(Query):
         self._arrays |= session.arrays
         self._decimals |= session.decimals
         self._column_names = session.column_names
-        self._declared = session.declared
+        self._text_columns = session.text_columns
         self._placeholders = session.placeholders if session.creates_table and session.follows_postgres else None
         if not self._objects.has_tables:  # tools write those statements, and their users could do nothing about a notice
             if session.follows_postgres and session.notices:

@@ -9,6 +9,7 @@ from collections.abc import Callable
 
 import pyarrow as pa
 
+from ..._errors import InvalidError
 from ..._lineage import Stored
 from ..._node import Node
 from ..._sqltexttypes import TextComparisons, TextType
@@ -24,6 +25,7 @@ from .session import Session
 _UNCHANGED = "the functions in this query keep DuckDB's meaning, because it has a join in parentheses; write that as a subquery"
 _FROM_THE_END = "a negative position counts from the end here, and lies before the start in PostgreSQL; use right, or count from the length"
 _JSON_COMPARED = "JSON is compared as text here, and by its values in PostgreSQL; read its fields with ->>"
+_FRACTION = r"\.|^[^xX]*[eE]"  # in a text that DuckDB would round to an integer
 _PLAIN_JSON = r'"[A-Za-z0-9_ -]*"|true|false|null'  # which has only one spelling
 
 
@@ -78,10 +80,17 @@ def _decode(call: Call) -> None:
         call.warn("decode makes text of bytes here, and bytes of text in PostgreSQL; use unhex or from_base64")
 
 
+def _reads_integer(cast: Call) -> bool:
+    is_integer = re.fullmatch(r"(SMALL|BIG)?INT[248]?|INTEGER", "".join(type_of_cast(cast.node)))
+    return bool(is_integer) and cast.session.is_strict and not cast.node["try_cast"]
+
+
 def _sized_cast(call: Call) -> None:
     name, size = call.tree.written_size(call.node)
     if type_of_cast(call.node)[1]:
         return
+    if _reads_integer(call) and re.search(_FRACTION, call.text(0) or ""):
+        raise InvalidError(f"Conversion Error: {call.text(0)!r} is no integer")
     if name in ("varchar", "character varying", "char varying") and size:
         call.replace(f"left($0, {size})")
     elif name in ("char", "character") or (name == "bpchar" and size):
@@ -295,6 +304,8 @@ def _cast(call: Call) -> None:
         texts.print_operands(call)
     elif target in ("DECIMAL", "NUMERIC", "DEC") and _is_float(call, 0):  # PostgreSQL first rounds it to these digits
         call.convert(0, f"printf('%.{6 if given == 'FLOAT' else 15}g', $1)")
+    elif given == "VARCHAR" and _reads_integer(call):
+        call.convert(0, f"if(regexp_matches($1, '{_FRACTION}'), $1 || ' (no integer)', $1)")  # for which the cast fails
     elif target in ("BLOB", "BYTEA") and given == "VARCHAR":
         call.replace(r"if(starts_with($1, '\x'), unhex(substr($1, 3)), CAST($1 AS BLOB))")
     elif target.startswith(("DATE", "TIMESTAMP")) and given == "VARCHAR" and not target.endswith("]"):
@@ -412,7 +423,8 @@ def _may_differ(call: Call, has_reals: bool, has_json: bool) -> bool:
             return has_reals or has_json
         case "::":
             is_constant = call.operands[0].kind == "CONSTANT" or is_untyped(call.operands[0])
-            return not is_constant and bool(re.match("VARCHAR|TEXT|DEC|NUMERIC|BLOB|BYTEA|DATE|TIMESTAMP", type_of_cast(call.node)[0]))
+            has_rule = re.match("VARCHAR|TEXT|DEC|NUMERIC|BLOB|BYTEA|DATE|TIMESTAMP", type_of_cast(call.node)[0]) or _reads_integer(call)
+            return not is_constant and bool(has_rule)
         case "[]" | "[:]":
             return bool(_positions(call))
         case "array":

@@ -9,6 +9,7 @@ from ..._connection import Description
 from ..._errors import InvalidError
 from ..._lineage import Lineage
 from ..._node import Node
+from ..._sqlcasts import TextColumn
 from ..._statement import Statement
 from ..._tree import Tree
 from .objects import Objects
@@ -54,7 +55,7 @@ class Session:
     arrows: set[int] = field(default_factory=set)  # the ids of the nodes for JSON's ->, which look like lambdas
     supplied: list[tuple[str, list[Node]]] = field(default_factory=list)  # the names and operands of the calls that became expressions
     placeholders: dict[str, bool] = field(default_factory=dict)  # a new table's columns of constants, and whether those are all null
-    declared: list[dict[str, str]] = field(default_factory=list)  # the metadata of each column of a new table, unless it is empty
+    text_columns: list[TextColumn] = field(default_factory=list)  # one for each column of the result, unless it is empty
     # These are for the orders that would place a null otherwise than PostgreSQL.
     open_orders: list[Node] = field(default_factory=list)
     may_count_nulls: bool = True  # not in a part of a statement
