@@ -30,7 +30,8 @@ type replicaSet struct {
 	setAside int // how often a follower was told to keep the records that it removes
 }
 
-var compacted = map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "1000"}
+// A leader that is alone must commit too, or it would compact nothing.
+var compacted = map[string]string{"min.insync.replicas": "1", "cleanup.policy": "compact", "delete.retention.ms": "1000"}
 
 func withReplicas(t *testing.T, settings map[string]string, test func(*replicaSet)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -381,11 +382,9 @@ func TestAStoredDeletionSparesTheRecordsOfAnUncleanLeader(t *testing.T) {
 }
 
 func TestCompactedReplicasMatchAModelThroughAbsencesAndElections(t *testing.T) {
-	settings := map[string]string{"min.insync.replicas": "1"} // the leader also commits alone
-	maps.Copy(settings, compacted)
 	emptied := 0
 	for seed := range sweep.Seeds(t, sweep.Count(6, 200)) {
-		withReplicas(t, settings, func(s *replicaSet) {
+		withReplicas(t, compacted, func(s *replicaSet) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			model := map[string]string{}
 			for step := range 150 {

@@ -50,6 +50,7 @@ func main() {
 		defer pprof.StopCPUProfile()
 	}
 	wanted := regexp.MustCompile(*pattern)
+	defer runtime.KeepAlive(&sink)
 	fmt.Printf("%-52s %10s %10s %8s %12s\n", "", "CPU µs", "floor µs", "ratio", "allocations")
 	for _, r := range rows {
 		if wanted.MatchString(r.name) {
