@@ -137,10 +137,11 @@ class Psycopg(unittest.TestCase):
         self.db.execute("create table batched as select 0::int as n")
         rows = [[1], [2], [2**40]]
         self.assertRaises(errors.NumericValueOutOfRange, self.db.cursor().executemany, "insert into batched values (%s::bigint)", rows)
+        self.assertRaises(errors.NumericValueOutOfRange, self.db.cursor().executemany, "insert into batched select %s::bigint", rows)
         self.assertEqual(self.one("select count(*) from batched"), (1,))
-        with self.assertRaisesRegex(errors.Error, r"No row of this statement .* \(statements that wrote: 2, rows: 2\)"):
-            self.db.cursor().executemany("insert into batched select %s::bigint", rows)
-        self.assertEqual(self.one("select count(*) from batched"), (3,))
+        with self.assertRaisesRegex(errors.Error, r"No row .* \(statements that wrote: 2, rows: 2\)"):
+            self.db.cursor().executemany("update batched set n = n + %s::bigint", rows)
+        self.assertEqual(self.one("select n from batched"), (3,))
         self.assertEqual(self.db.execute("drop table batched").statusmessage, "DROP TABLE")
 
     def test_a_slow_statement_is_listed_and_canceled(self) -> None:
