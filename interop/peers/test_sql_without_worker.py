@@ -168,6 +168,9 @@ class KeyTest(ComparingCase):
     def test_pages_and_extremes_are_in_the_order_of_duckdb_for_every_type_of_key(self) -> None:
         r = random.Random(SEED)
         reference = self.enterContext(duckdb.connect())
+        with self.flight.cursor() as cursor:
+            cursor.execute("select version()")
+            worker_version = cursor.fetch_arrow_table()[0][0].as_py()
         for number, key in enumerate(self.KEYS):
             table, pool = f"{self.name}_{number}", COLUMNS[key]
             picks = r.sample(range(len(pool) * 8), len(pool) * 5)
@@ -180,6 +183,8 @@ class KeyTest(ComparingCase):
                 query = f"select n from {table} {where} order by k {direction}, j {direction} limit {r.randint(1, 9)} offset {r.randrange(20)}"
                 with self.subTest(key, query=query, seed=SEED):
                     self.assertEqual(self.without_worker(partial(self.rows, query), query), reference.sql(query).fetchall())
+            if key == "zoned_ns" and worker_version.startswith("v1."):  # which has no such type to compare with
+                continue
             for query in f"select min(k), max(t.k) as last from {table} t", f"select max(k) from {table} where j = 9":
                 with self.subTest(key, query=query):
                     self.assertTrue(self.compare(self.values_by_postgres, query))
@@ -377,7 +382,7 @@ class CacheTest(Case):
 
     def test_a_purge_erases_the_results(self) -> None:
         self.db.write(self.name, {"n": [1, 2]}, primary_key="n")
-        self.assert_cached(f"select max(n) from {self.name}", 2)
+        self.assert_cached(f"select sum(n) from {self.name}", 3)
         self.db.delete(self.name, 2)
         self.assertGreater(metric("cache_bytes"), 0)
         self.db._connection.action("purge_table", name=self.name)
