@@ -80,7 +80,9 @@ type stage struct {
 	small   []byte // copies of small batches
 	// isLastSmall means that the last of buffers is the end of small.
 	isLastSmall bool
-	one         [1]GroupItem
+	// hasOneItem spares a small batch its copy. A group needs the copies, since calls that share a write may pass the same memory.
+	hasOneItem bool
+	one        [1]GroupItem
 }
 
 type staged struct {
@@ -114,7 +116,7 @@ func (st *stage) clear() {
 // queue adds the bytes of a batch, which may be in two parts. Growing leaves the buffers that were queued before as they are.
 func (st *stage) queue(header, payload []byte) {
 	size := len(header) + len(payload)
-	isOnlyBuffer := len(st.buffers) == 0 && len(payload) == 0
+	isOnlyBuffer := st.hasOneItem && len(payload) == 0
 	if size > smallBatchBytes || isOnlyBuffer {
 		st.buffers = append(st.buffers, header)
 		if len(payload) > 0 {
@@ -156,6 +158,7 @@ func (l *Log) endStage() {
 func (l *Log) appendLocked(items []GroupItem) (flush bool) {
 	c := l.config.Load()
 	now := l.env.nowMs()
+	l.mu.stage.hasOneItem = len(items) == 1
 	for i := range items {
 		items[i].Result, items[i].Err = Appended{}, nil
 		l.stageItem(c, now, &items[i])

@@ -16,9 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
-func writesRecords(op faultfs.Op) bool {
-	return faultfs.Matching(faultfs.OpWriteAt, "*.log")(op) || faultfs.Matching(faultfs.OpWriteVectorAt, "*.log")(op)
-}
+var writesRecords = faultfs.Matching(faultfs.OpWriteAt, "*.log")
 
 // appendTogether makes the appends of some batches join one group, in order. It counts those that have returned.
 func appendTogether(l *Log, returned *atomic.Int32, batches ...batch.Batch) []GroupItem {
