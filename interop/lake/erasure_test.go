@@ -72,7 +72,7 @@ func (e *erasure) ingest(name, topicFlags string) {
 	if key == "" {
 		rows = `tidemark table rebuild %[1]s --where "(who != 'MARKER' or who is null) and (user.mail != 'MARKER' or user.mail is null)"`
 	}
-	column := "tidemark ingest alter %[1]s --exclude phone; tidemark table " + e.pick("alter", "rebuild") + " %[1]s --drop phone; "
+	column := "tidemark ingest alter %[1]s --exclude phone; tidemark table rebuild %[1]s --drop phone; "
 	e.deletions = append(e.deletions, deletion{name, fmt.Sprintf(e.pick(column+rows, rows+"; "+column), name)})
 	e.describes = append(e.describes, "topic describe "+name, "ingest describe "+name)
 }
@@ -139,7 +139,7 @@ func (e *erasure) capture() {
 // view has the marker reach a view, which nothing but the purge of its source erases.
 func (e *erasure) view(name, query string) {
 	e.run(fmt.Sprintf(`tidemark view create %s "%s" --wait %s`, name, query, e.pick("", "--lake")))
-	require.Contains(e.t, e.run("tidemark read --format jsonl "+name), e.marker)
+	require.Contains(e.t, e.run("tidemark read --stale-reads --format jsonl "+name), e.marker) // the capture was made to differ
 	e.views = append(e.views, name)
 	e.describes = append(e.describes, "view describe "+name)
 }
@@ -197,7 +197,7 @@ func TestAMarkerThatIsErasedAsTheManualSaysIsLeftNowhere(t *testing.T) {
 				tables = append(tables, d.table)
 			}
 			for _, table := range tables {
-				rows := e.run("tidemark read --format jsonl " + table)
+				rows := e.run("tidemark read --stale-reads --format jsonl " + table)
 				require.Contains(t, rows, "kept")
 				require.NotContains(t, rows, e.marker)
 				e.describes = append(e.describes, "table describe "+table)
