@@ -137,8 +137,8 @@ func remainder(replicas, jobs int) string {
 func newRemove(flags *kclient.Flags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Forget a node that has stopped for good",
-		Long: `Forget a node that has stopped for good. Its replicas are rebuilt on other nodes from the remaining copies. A voter of the
+		Short: "Forget a node that has stopped permanently",
+		Long: `Forget a node that has stopped permanently. Its replicas are rebuilt on other nodes from the remaining copies. A voter of the
 embedded etcd loses its vote, and is refused if the quorum would be lost.`,
 		Example: "  tidemark cluster remove 3",
 		Args:    cli.Exactly("NODE"),

@@ -20,7 +20,7 @@ func newElect(flags *kclient.Flags) *cobra.Command {
 		Use:   "elect [TOPIC...]",
 		Short: "Elect the preferred leaders, or bring offline partitions back",
 		Long: `Make the first replica of each partition its leader. With --unclean, give each offline partition to the running replica with
-the longest log instead: records that only other replicas have are lost for good.`,
+the longest log instead: records that only other replicas have are permanently lost.`,
 		Example: "  tidemark cluster elect\n  tidemark cluster elect --unclean orders",
 	}
 	c.Flags().BoolVar(&unclean, "unclean", false, "elect replicas that are out of sync, which may lose acknowledged records")

@@ -95,7 +95,7 @@ etcd while the nodes are stopped: 'tidemark restore', 'tidemark recover' and a l
 func newForceQuorum() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "force-quorum",
-		Short: "Make a surviving voter the only one, after a majority is lost for good",
+		Short: "Make a surviving voter the only one, after a majority is permanently lost",
 		Long: `Make a stopped voter the only member of the embedded etcd, with the data that it has. Changes of the metadata that had not
 reached it are lost. Stop every node first. Of several survivors, choose the one for which this command shows the highest index.
 Then start that node, and after it the others, which rejoin by themselves.`,

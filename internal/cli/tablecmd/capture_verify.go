@@ -18,14 +18,14 @@ func newCaptureVerify(server *fclient.Flags) *cobra.Command {
 		Use:   "verify NAME",
 		Short: "Compare every row with the source",
 		Long: `Compare every row with the source, while both are written. The command names the first 20 rows of each table that differ. It
-exits with 1 if a row differs and was not mended, or if a table is stopped.`,
+exits with 1 if a row differs and was not corrected, or if a table is stopped.`,
 		Example: "  tidemark capture verify shop\n  tidemark capture verify shop --tables public.orders --repair",
 		Args:    cli.Exactly("NAME"),
 	}
 	var body protocol.VerifyCapture
 	c.Flags().StringSliceVar(&body.Tables, "tables", nil, "compare only the source's tables that match")
 	cli.NameValue(c.Flags(), "tables", "PATTERN,...")
-	c.Flags().BoolVar(&body.Repair, "repair", false, "mend the rows that differ")
+	c.Flags().BoolVar(&body.Repair, "repair", false, "correct the rows that differ")
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
 		body.Name = c.Args[0]
 		progress := newProgress(c.ErrOrStderr())

@@ -23,7 +23,7 @@ func NewSQL() *cobra.Command {
 		Use:   "sql QUERY",
 		Short: "Query tables and topics with SQL",
 		Long: `Run a query in DuckDB's dialect on the server. For more than selecting, filtering and counting, first run 'tidemark sql install' there.
-INSERT, DELETE and CREATE TABLE AS print the number of their rows. Of several statements, the last gives the result. - reads them from standard input.`,
+INSERT, UPDATE, DELETE, MERGE and CREATE TABLE AS print the number of their rows. Of several statements, the last gives the result. - reads them from standard input.`,
 		Example: `  tidemark sql "select carrier, avg(dep_delay) from flights group by 1 order by 2" --format csv
   tidemark sql - < report.sql`,
 		Args: cli.Exactly("QUERY"),

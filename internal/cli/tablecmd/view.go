@@ -131,7 +131,7 @@ func newViewAlter(server *fclient.Flags) *cobra.Command {
 
 func newViewRebuild(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
-		Use: "rebuild NAME", Short: "Plan a view again, and build it anew from what its sources have now", Args: cli.Exactly("NAME"),
+		Use: "rebuild NAME", Short: "Plan a view again, and rebuild it from what its sources have now", Args: cli.Exactly("NAME"),
 		Example: "  tidemark view rebuild shop.sales --wait",
 	}
 	return withViewAlteration(server, c, func(_ fclient.Call, body *protocol.AlterView) error {
