@@ -36,6 +36,9 @@ type AppendOptions struct {
 	Guard  VerificationGuard
 	// EpochBumped says that a marker is of transaction version 2: its epoch must be above that of the open transaction.
 	EpochBumped bool
+	// Queue lets a write with DirectIO happen in the background. The batch is readable at once, but does not survive the end of
+	// the process until a sync. If the write fails, so does the next sync, and the log accepts no more appends.
+	Queue bool
 }
 
 // Append assigns the next offset to the batch and writes it, all or nothing. It stamps offset, leader epoch and, on a
@@ -57,10 +60,10 @@ func (l *Log) Append(b batch.Batch, o AppendOptions) (Appended, error) {
 }
 
 // AppendVerbatim is [Log.Append] that leaves the caller's bytes alone: header fields that must change are written from
-// a copy of the header. With DirectIO the batch is readable at once and written in the background: if that write fails, so
-// does the next sync, and the log accepts no more appends.
+// a copy of the header. It implies [AppendOptions].Queue.
 func (l *Log) AppendVerbatim(b batch.Batch, o AppendOptions) (Appended, error) {
-	return l.appendOne(GroupItem{Batch: b, Options: o, At: NextOffset, Verbatim: true, queued: true})
+	o.Queue = true
+	return l.appendOne(GroupItem{Batch: b, Options: o, At: NextOffset, Verbatim: true})
 }
 
 // AppendAt writes the batch at an offset chosen by the caller, as a follower does, at or above the log end. Offsets
@@ -78,7 +81,7 @@ func (l *Log) AppendVerbatimAt(b batch.Batch, offset int64) (Appended, error) {
 
 func atItem(b batch.Batch, offset int64, verbatim bool) GroupItem {
 	return GroupItem{
-		Batch: b, Options: AppendOptions{Origin: Replication}, At: max(offset, math.MinInt64+1), Verbatim: verbatim, queued: verbatim,
+		Batch: b, Options: AppendOptions{Origin: Replication, Queue: verbatim}, At: max(offset, math.MinInt64+1), Verbatim: verbatim,
 	}
 }
 

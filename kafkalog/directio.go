@@ -3,6 +3,7 @@ package kafkalog
 import (
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
@@ -74,7 +75,7 @@ func (l *Log) writeCached(c *Config, s *segment, cache *direct.Tail) error {
 		file = t.file
 	}
 	s.directEnd.Store(s.size.Load() + st.bytes) // a small write too, since it may share a queued direct one
-	if !st.batches[0].item.queued {
+	if slices.ContainsFunc(st.batches, func(b staged) bool { return !b.item.Options.Queue }) {
 		return cache.Append(file, st.buffers, int(st.bytes))
 	}
 	t.queue = cache

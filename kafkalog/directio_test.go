@@ -37,17 +37,19 @@ func (f alignedFile) WriteAt(p []byte, position int64) (int, error) {
 
 func TestDirectIOAndPreallocationLeaveTheSameFiles(t *testing.T) {
 	b := newBenchOn(t, vfs.OS())
-	var files [3][][]byte
+	var files [5][][]byte
 	for i := range files {
 		c, rng := DefaultConfig(), rand.New(rand.NewPCG(1, 2))
 		c.SegmentBytes, c.TailCacheBytes, c.DirectIO, c.Preallocate = 300_000, 16<<10, i > 0, i > 0
-		if i == 2 {
+		if i%2 == 0 {
 			c.DirectMinBytes = 5000
 		}
 		l, err := Open(b.env, t.TempDir(), Options{Config: c})
 		require.NoError(t, err)
 		for n := range int64(100) {
-			mustAppend(t, l, data{size: rng.IntN(40_000) >> rng.IntN(8), seed: int(n)})
+			next := data{size: rng.IntN(40_000) >> rng.IntN(8), seed: int(n)}
+			_, err := l.Append(next.build(t), AppendOptions{LeaderEpoch: -1, Queue: i > 2})
+			require.NoError(t, err)
 			read, err := l.Read(max(n-rng.Int64N(8), 0), 1<<20)
 			require.NoError(t, err)
 			require.Equal(t, n, read.Batches[len(read.Batches)-1].BaseOffset())
@@ -57,8 +59,9 @@ func TestDirectIOAndPreallocationLeaveTheSameFiles(t *testing.T) {
 			files[i] = append(files[i], logtest.StoredFile(t, b.fs, RecordFile(l.dir, base)))
 		}
 	}
-	require.Equal(t, files[0], files[1])
-	require.Equal(t, files[0], files[2])
+	for _, direct := range files[1:] {
+		require.Equal(t, files[0], direct)
+	}
 }
 
 // failingDirectFS opens files for direct I/O that take no write.

@@ -30,7 +30,6 @@ type GroupItem struct {
 	Err    error
 
 	commitStamp *uint64
-	queued      bool // a direct write may happen in the background
 }
 
 // AppendGroup appends batches in order, under the log's lock as a whole, and writes adjacent batches with one call.

@@ -65,7 +65,6 @@ func (l *Log) joinWrite(item *GroupItem) (w *sharedWrite, at int) {
 	}
 	w, at = s.open, len(s.open.items)
 	w.items = append(w.items, *item)
-	w.items[at].queued = false // others in the write may not allow it
 	return w, at
 }
 

@@ -4,17 +4,19 @@ import (
 	"io"
 	"math"
 	"sync"
+
+	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // queue is the state of the bytes that are in the windows and not in the file yet. A goroutine writes them and ends when none
 // are left. It is guarded by the lock of its [Tail].
 type queue struct {
-	written  int64       // the file has the bytes below this position
-	file     io.WriterAt // of the latest Enqueue
-	running  bool
-	err      error      // of a write; final
-	progress *sync.Cond // written or err changed
-	staging  []byte     // the goroutine's copy: the last block changes while it is written
+	written   int64       // the file has the bytes below this position
+	file      io.WriterAt // of the latest Enqueue
+	running   bool
+	err       error      // of a write; final
+	progress  *sync.Cond // written or err changed
+	lastBlock []byte     // the goroutine's copy of the last block, padded with zeros
 }
 
 // Enqueue is [Tail.Append] that returns before the write. It waits only if there is no room, see [Tail.HasRoom]. The file must
@@ -49,9 +51,10 @@ func (t *Tail) writeQueued(failed func(error) error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for q.err == nil && q.written < t.newer.end() {
-		file, from, to := q.file, q.written-q.written%block, t.newer.end()
+		file, to := q.file, t.newer.end()
+		parts, from := t.unwrittenLocked()
 		t.mu.Unlock()
-		err := t.writeRange(file, from, to)
+		err := writeParts(file, parts, from)
 		if err != nil {
 			err = failed(err)
 		}
@@ -65,17 +68,39 @@ func (t *Tail) writeQueued(failed func(error) error) {
 	q.running = false
 }
 
-// writeRange writes cached bytes from an aligned position on, padded with zeros.
-func (t *Tail) writeRange(file io.WriterAt, from, to int64) error {
-	n := int(to - from)
-	if need := max(t.size, roundUp(n)); cap(t.queue.staging) < need || cap(t.queue.staging) > 4*need {
-		t.queue.staging = aligned(need)
+// unwrittenLocked returns the whole blocks from the first unwritten byte on, and their position. They lie in the windows, which
+// evict no unwritten byte. Only the last block is copied, since appends change it meanwhile.
+func (t *Tail) unwrittenLocked() (parts [][]byte, from int64) {
+	q := &t.queue
+	from = q.written - q.written%block
+	if from < t.newer.at {
+		parts = append(parts, t.older.bytes[from-t.older.at:t.newer.at-t.older.at])
 	}
-	padded := t.queue.staging[:roundUp(n)]
-	t.Read(padded[:n], from) // unwritten bytes are never evicted
-	clear(padded[n:])
-	_, err := file.WriteAt(padded, from)
-	return err
+	first := int(max(from-t.newer.at, 0))
+	whole := len(t.newer.bytes) / block * block
+	if first < whole {
+		parts = append(parts, t.newer.bytes[first:whole])
+	}
+	if whole < len(t.newer.bytes) {
+		n := copy(q.lastBlock, t.newer.bytes[whole:])
+		clear(q.lastBlock[n:])
+		parts = append(parts, q.lastBlock)
+	}
+	return parts, from
+}
+
+func writeParts(file io.WriterAt, parts [][]byte, position int64) error {
+	if vector, ok := file.(vfs.VectorWriter); ok {
+		_, err := vector.WriteVectorAt(parts, position)
+		return err
+	}
+	for _, part := range parts {
+		if _, err := file.WriteAt(part, position); err != nil {
+			return err
+		}
+		position += int64(len(part))
+	}
+	return nil
 }
 
 // Await returns when the file has the bytes below a position, as far as they were appended. A nil Tail has none queued.

@@ -45,6 +45,7 @@ func NewTail(file io.ReaderAt, end int64, size int) (*Tail, error) {
 	t.newer = window{end - end%block, aligned(t.size)[:end%block]}
 	t.older.at = t.newer.at
 	t.queue.written, t.queue.progress = end, sync.NewCond(&t.mu)
+	t.queue.lastBlock = aligned(block)[:block]
 	if n, err := file.ReadAt(t.newer.bytes, t.newer.at); n < len(t.newer.bytes) {
 		return nil, err
 	}
