@@ -25,6 +25,7 @@ type options struct {
 	rate     int           // its records a second
 	backlog  int64         // MiB for the cleaner
 	fill     bool          // fill the page cache before each producing phase
+	tail     bool          // consume during each producing phase
 	command  string        // how this run was started, for the table's caption
 }
 
@@ -55,6 +56,7 @@ func main() {
 	flag.DurationVar(&o.warm, "warm", 100*time.Second, "load on Kafka before the first round; tidemark gets a tenth")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where the servers put their data")
 	flag.BoolVar(&o.fill, "fill", false, "fill the page cache before each producing phase, which takes as long as the machine has free memory")
+	flag.BoolVar(&o.tail, "tail", false, "let a consumer follow each producing phase, and count its cost as producing")
 	flag.DurationVar(&o.sustain, "sustain", 30*time.Second, "how long each latency phase lasts")
 	flag.IntVar(&o.rate, "rate", 20_000, "records a second in the latency phases")
 	flag.Int64Var(&o.backlog, "backlog", 512, "MiB to compact")
@@ -187,6 +189,7 @@ func throughput(ctx context.Context, o options, variants []*variant, dir string)
 			if !strings.Contains(w.slug, o.workload) {
 				continue
 			}
+			w.isFollowed = o.tail
 			for _, partitions := range spreads {
 				for i := range variants {
 					v := variants[i]

@@ -80,14 +80,21 @@ func startVariants(ctx context.Context, names []string, dir string) (variants []
 }
 
 func describe(name string) (*variant, error) {
-	if binary, ok := strings.CutPrefix(name, "tidemark@"); ok {
-		name = "build-" + filepath.Base(binary)
-		return &variant{name: name, process: name, binary: binary, title: "Tidemark (" + filepath.Base(binary) + ")"}, nil
+	if kind, binary, ok := strings.Cut(name, "@"); ok && strings.HasPrefix(kind, "tidemark") {
+		v, err := describe(kind)
+		if err != nil {
+			return nil, err
+		}
+		v.name = kind + "-" + filepath.Base(binary)
+		v.process = v.name
+		v.binary = binary
+		v.title += ", " + filepath.Base(binary)
+		return v, nil
 	}
 	switch name {
 	case "tidemark-direct":
 		return &variant{name: name, process: name, title: "Tidemark (fsync, direct I/O)", // its tail caches must not count for the others
-			topicConfigs: map[string]string{"tidemark.direct.io": "true", "preallocate": "true"}}, nil
+			topicConfigs: map[string]string{"tidemark.direct.io": "true"}}, nil
 	case "tidemark":
 		return &variant{name: name, process: "tidemark", title: "Tidemark (fsync before ack)"}, nil
 	case "tidemark-os":

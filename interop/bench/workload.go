@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/interop/proc"
 )
@@ -25,6 +26,8 @@ type workload struct {
 	slug  string // for topics
 	codec kgo.CompressionCodec
 	value func(*rand.Rand) []byte
+
+	isFollowed bool // a consumer reads the records while they are produced
 }
 
 var workloads = []workload{
@@ -103,7 +106,12 @@ func measure(ctx context.Context, v *variant, cache *pageCache, w workload, part
 			return phase{}, phase{}, err
 		}
 	}
-	produced, err = clocked(v, func() (int64, error) { return produce(ctx, v, w, topic, d) })
+	produced, err = clocked(v, func() (int64, error) {
+		if w.isFollowed && v.stores() {
+			return produceFollowed(ctx, v, w, topic, d)
+		}
+		return produce(ctx, v, w, topic, d)
+	})
 	if err != nil {
 		return phase{}, phase{}, err
 	}
@@ -182,6 +190,32 @@ func produce(ctx context.Context, v *variant, w workload, topic string, d time.D
 	return acked.Load(), nil
 }
 
+// produceFollowed is [produce] with a consumer at the tail, and returns when that has all records.
+func produceFollowed(ctx context.Context, v *variant, w workload, topic string, d time.Duration) (int64, error) {
+	c, err := newConsumer(v, topic)
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	var produced int64
+	producing, stop := context.WithCancel(ctx)
+	var group errgroup.Group
+	group.Go(func() (err error) {
+		defer stop()
+		produced, err = produce(ctx, v, w, topic, d)
+		return err
+	})
+	seen := int64(0)
+	for producing.Err() == nil {
+		seen += int64(c.PollFetches(producing).NumRecords())
+	}
+	if err := group.Wait(); err != nil {
+		return 0, err
+	}
+	_, err = poll(ctx, c, produced-seen)
+	return produced, err
+}
+
 // consumeAgain reads the whole topic again and again until d has passed, so that the time is long enough to be measured.
 func consumeAgain(ctx context.Context, v *variant, topic string, records int64, d time.Duration) (int64, error) {
 	seen := int64(0)
@@ -198,15 +232,24 @@ func consumeAgain(ctx context.Context, v *variant, topic string, records int64, 
 
 // consume reads the topic from its start until it has seen that many records.
 func consume(ctx context.Context, v *variant, topic string, records int64) (int64, error) {
-	c, err := kgo.NewClient(
-		kgo.SeedBrokers(v.addr),
-		kgo.ConsumeTopics(topic),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-	)
+	c, err := newConsumer(v, topic)
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
+	return poll(ctx, c, records)
+}
+
+func newConsumer(v *variant, topic string) (*kgo.Client, error) {
+	return kgo.NewClient(
+		kgo.SeedBrokers(v.addr),
+		kgo.ConsumeTopics(topic),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+	)
+}
+
+// poll returns how many records it has fetched, which are at least that many.
+func poll(ctx context.Context, c *kgo.Client, records int64) (int64, error) {
 	seen := int64(0)
 	for seen < records {
 		fetches := c.PollFetches(ctx)

@@ -129,14 +129,15 @@ func (f *tableFigures) keyedTable(b *testing.B, s tableServer) {
 }
 
 // largeKeyedTable loads rows of ten times smallLimitMiB in the order of their keys, and then updates and looks up random ones.
+// It updates as many rows as the table has, so that both servers compact.
 func (f *tableFigures) largeKeyedTable(b *testing.B, s tableServer) {
 	keys, uses := scaled(10*smallLimitMiB<<20/widePageBytes), scaled(200_000)
 	s.name += ", large"
 	s.run(tableStep{operation: "create", table: wideTable, keys: keys})
 	f.measure(b, s, tableStep{operation: "load", table: wideTable, rows: keys, keys: keys})
-	f.measure(b, s, tableStep{operation: "upsert", table: wideTable, first: keys, rows: uses, keys: keys})
-	s.run(tableStep{operation: "lookup", table: wideTable, first: keys + uses, rows: uses / 4, keys: keys}) // warms a JVM up
-	f.measure(b, s, tableStep{operation: "lookup", table: wideTable, first: keys + 2*uses, rows: uses, keys: keys})
+	f.measure(b, s, tableStep{operation: "upsert", table: wideTable, first: keys, rows: keys, keys: keys})
+	s.run(tableStep{operation: "lookup", table: wideTable, first: 2 * keys, rows: uses / 4, keys: keys}) // warms a JVM up
+	f.measure(b, s, tableStep{operation: "lookup", table: wideTable, first: 2*keys + uses, rows: uses, keys: keys})
 	f.add(s, "stored MiB", storedMiB(b, s.dir))
 	f.add(s, "peak MiB", harness.PeakMiB(b, s.pid))
 }
