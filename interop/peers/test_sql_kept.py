@@ -128,6 +128,36 @@ class KeptTest(unittest.TestCase):
             found = self.rows(f"select t::text from {listing}")
             self.assertEqual([text for (text,) in found if "kept" in text or "IN_MEMORY" in text], [], listing)
 
+    def test_writes_and_queries_of_the_catalog_share_the_database_but_no_copy(self) -> None:
+        source, target = self.name, self.name + "_target"
+        self.db.write(source, {"n": [701]})
+        self.db.write(target, {"n": [1], "word": ["a"]}, primary_key="n")
+        command("acl", "allow", "alice", "write", "--table", target)
+        self.assertTrue(self.is_kept(source))
+        self.session.execute(f"update {target} set word = word || 'b' where word = 'a'".encode())
+        self.assertEqual(self.rows(f"select count(*), current_schema() from pg_class where relname = '{source}'"), [(1, "default")])
+        self.assertIn("701", self.rows(f"select max(stats(n)::text) || random() from {source}")[0][0])
+        with self.assertRaisesRegex(psycopg.Error, "does not exist|not found"):
+            self.rows('select "tidemark:pg_catalog".current_schema()')
+
+        copy = f"insert into {target} (n) select n from {source} on conflict do nothing returning n"
+        joined = f"select n from {source}, pg_class where relname = '{source}' order by n"
+        self.assertTrue(self.is_kept(source))
+        self.db.write(source, {"n": [702]})
+        self.assertCountEqual(self.rows(copy), [(701,), (702,)])
+        self.assertTrue(self.is_kept(source))
+        self.assertEqual(self.rows(f"update {target} set word = t.table_name from duckdb_tables() t returning n"), [])
+        self.assertTrue(self.is_kept(source))
+        self.db.write(source, {"n": [703]})
+        self.assertEqual(self.rows(joined), [(701,), (702,), (703,)])
+        for number, query in enumerate((copy, joined)):
+            denied = f"{source}_{number}"
+            self.db.write(denied, {"n": [704]})
+            self.assertTrue(self.is_kept(denied))
+            command("acl", "deny", "alice", "read", "--table", denied)
+            with self.assertRaisesRegex(psycopg.Error, "not authorized"):
+                self.rows(query.replace(f"from {source}", f"from {denied}"))
+
     def test_a_purge_ends_the_worker_that_has_a_copy(self) -> None:
         self.db.write(self.name, {"n": [701, 702]}, primary_key="n")
         self.assertTrue(self.is_kept(self.name))

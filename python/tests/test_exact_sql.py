@@ -96,6 +96,19 @@ class ExactSQLTest(ServerTest):
         handle = self.db.table(self.name, where="n > 1")
         self.assertEqual(self.rows("from mine", mine=handle), [(2,)])
 
+    def test_a_listing_by_name_has_the_rows_of_the_whole_one_and_opens_no_other_table(self) -> None:
+        name, other = self.name, self.name + "_other"
+        for each in name, other:
+            self.db.write(each, {"id": [1]})
+        narrow = [f"table_name = '{name}'", f"'{name}' = c.table_name and ordinal_position = 1", f"table_name in ('{name}', 'none')"]
+        wide = [f"table_name = '{name}' or table_name = '{other}'", f"table_name in ('{name}', '{name}' || '_other')"]
+        wide += [f"'{other}' in (table_name, '{other}') and table_name like '{name}%'", f"table_name not in ('none') and table_name like '{name}%'"]
+        for condition in narrow + wide:
+            with self.subTest(condition), tidemark.connect() as db:
+                found = db.sql(f"select table_name from information_schema.columns c where {condition} order by 1").fetchall()
+                self.assertEqual(found, [(name,)] if condition in narrow else [(name,), (other,)])
+                self.assertEqual(f"default.{other}" in db._engine._attached, condition in wide)
+
     def test_the_catalog_lists_each_table_once_and_nothing_internal(self) -> None:
         self.db.write(self.name, {"id": [1], "name": ["Ana"]})
         self.db.sql("create view mine as select 1")

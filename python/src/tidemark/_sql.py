@@ -31,7 +31,7 @@ from ._sqlnames import INTERNAL, ROW, create_information_schema, in_duckdb_terms
 from ._sqlparameters import exact_parameters, run_with_parameters
 from ._sqlresult import Rows
 from ._sqlscan import register_handle, select_counted, select_nulls, select_plan, select_rows
-from ._sqltables import Tables, full_name, plain_names
+from ._sqltables import Tables, described_names, full_name, plain_names
 from ._sqltarget import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, DELETE, VIEW_COMMANDS, Target, resolve, target_of
 from ._sqltypes import cut_nanoseconds, is_duckdb_1
 from ._sqlview import changed_settings, standalone_query, with_column_names
@@ -221,6 +221,9 @@ class Engine:
             statements = _with_definitions(statement, self._definitions)
         names = None if len(statements) > 1 else plain_names(statement)
         if names is not None:
+            return self.tables_named(names)
+        names = None if len(statements) > 1 else described_names(statement)
+        if names and not any(map(_INTERNAL_TABLE.search, names)):
             return self.tables_named(names)
         views = self._views_for(statements)
         listed = self._list_tables(None)
@@ -459,7 +462,7 @@ class Engine:
         names = list(filter(tables.may_be_read, names))
         mentioned = [name for name in names if all(_mentions(text, part) for part in name.split(".", 1))]
         needs_all = computes_names or any(map(lists_tables, statements))
-        listed = list(dict.fromkeys(tables.names + mentioned)) if needs_all else mentioned
+        listed = list(dict.fromkeys([*filter(tables.may_be_read, tables.names), *mentioned])) if needs_all else mentioned
         with self._lock:
             cursor = self._cursor()
         may_join = len(mentioned) + len(frames) > 1

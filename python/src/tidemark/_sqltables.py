@@ -1,6 +1,6 @@
 """Finds the tables of a query with one call, whose cost does not depend on how many others there are."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 
 from ._connection import Description, Document
@@ -11,6 +11,7 @@ from ._sqlnames import lists_tables
 from ._statement import Statement
 
 _PLAIN_SOURCES = {"range", "generate_series", "unnest"}
+_DUCKDB_SCHEMAS = ("information_schema", "pg_catalog")
 _DUCKDB_VIEWS = ("duckdb_", "pg_", "pragma_", "sqlite_")
 
 
@@ -51,23 +52,43 @@ def full_name(name: str) -> str:
     return name if "." in name else f"default.{name}"
 
 
-def plain_names(statement: Statement) -> set[str] | None:
+def plain_names(statement: Statement, is_replaced: Callable[[Node], bool] | None = None) -> set[str] | None:
     """Returns the names that a query reads, in lower case and without a database.
 
-    It is None for any other statement, and for a query that may read more, such as DuckDB's catalog.
+    It is None for any other statement, and for a query that may read more, such as DuckDB's catalog. is_replaced tells the
+    tables of that catalog for which the caller has its own.
     """
-    if len(statement._document.get("statements", ())) != 1 or lists_tables(statement):
+    if len(statement._document.get("statements", ())) != 1 or (is_replaced is None and lists_tables(statement)):
         return None
-    if not all(map(_is_plain, statement.nodes)):
+    nodes = [node for node in statement.nodes if not (is_replaced and is_replaced(node))]
+    if not all(map(_is_plain, nodes)):
         return None
-    return {name.lower() for _, name in statement.names()}
+    return {node.table_name.lower() for node in nodes if node.type == "BASE_TABLE"}
+
+
+def described_names(statement: Statement) -> set[str] | None:
+    """Returns the names in lower case for a query that reads nothing but their rows of information_schema, and otherwise None."""
+    match statement._document.get("statements"):
+        case [{"node": {"from_table": {"type": "BASE_TABLE"} as table, "where_clause": where}}]:
+            is_listing = table.schema_name.lower() == "information_schema" and table.table_name.lower() in ("tables", "columns", "views")
+        case _:
+            return None
+    if not is_listing or not where or table.get("column_name_alias") or plain_names(statement, lambda node: node is table) != set():
+        return None
+    for condition in where.arguments if where.type == "CONJUNCTION_AND" else [where]:
+        names = [right.text for left, operator, right in condition.comparisons() if left.column == "table_name" and operator in ("=", "in")]
+        is_tested = condition.type == "COMPARE_EQUAL" or (condition.type == "COMPARE_IN" and condition.arguments[0].column == "table_name")
+        if is_tested and names and None not in names:
+            return {name.lower() for name in names if name}
+    return None
 
 
 def _is_plain(node: Node) -> bool:
     match node.type:
         case "BASE_TABLE":
             path = "".join(node.get(part, "") for part in ("catalog_name", "schema_name", "table_name"))
-            return ":" not in path and not node.table_name.lower().startswith(_DUCKDB_VIEWS)
+            is_listing = node.schema_name.lower() in _DUCKDB_SCHEMAS or node.table_name.lower().startswith(_DUCKDB_VIEWS)
+            return ":" not in path and not is_listing
         case "TABLE_FUNCTION":
             return node.call.get("function_name") in _PLAIN_SOURCES
         case "FUNCTION":

@@ -31,6 +31,13 @@ def reads_catalog(statement: Statement) -> bool:
     return any(word in SCHEMAS or word in RELATIONS or word == "pg_prepared_statements" for word in statement.words)
 
 
+def is_catalog_table(node: Node) -> bool:
+    """Reports whether a node is a table that is replaced by one of `Objects`, or else refused."""
+    if node.type != "BASE_TABLE" or node.get("catalog_name"):
+        return False
+    return node.schema_name.lower() in SCHEMAS or (not node.schema_name and node.table_name.lower() in RELATIONS)
+
+
 def needs_objects(statement: Statement) -> bool:
     """If this reports false, no table or function of the catalog is created for a statement."""
     words = statement.words

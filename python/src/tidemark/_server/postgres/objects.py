@@ -199,7 +199,7 @@ def _in_duckdb(kind: str) -> str:
 
 
 class Objects:
-    """Creates each object when it is first asked for. DuckDB's database then lasts for one statement."""
+    """Creates each object when it is first asked for. Their schema lasts for one statement."""
 
     def __init__(self, catalog: Catalog, cursor: duckdb.DuckDBPyConnection) -> None:
         self.catalog = catalog

@@ -1,7 +1,8 @@
 """Chooses the DuckDB database in which a SQL worker runs a statement.
 
 Making one takes longer than a small query. So plain queries share one: they can neither change a database nor look into it,
-and the server checks the caller's rights to their tables each time. Any other statement gets a new database, which ends with it.
+and the server checks the caller's rights to their tables each time. A write is such a query too, since the server stores its
+rows. PostgreSQL's catalog is made for one statement, in a schema of its own. Any other statement gets a new database, which ends with it.
 """
 
 from collections.abc import Callable
@@ -10,10 +11,16 @@ from typing import Any
 import duckdb
 
 from ..._connection import Document
+from ..._errors import InvalidError
+from ..._pushdown import quote_name
 from ..._scan import Source
 from ..._sql import Engine
+from ..._sqlclauses import changed_table, clauses_of
 from ..._sqltables import Tables, plain_names
+from ..._sqltarget import CREATE, INSERT, target_of
 from ..._statement import split
+from ..postgres.dialect import is_catalog_table
+from ..postgres.objects import SCHEMA
 from .kept import KeptTables
 
 # Those that a statement may change. They affect only its own result.
@@ -29,6 +36,7 @@ class WorkerEngine(Engine):
     def __init__(self, *arguments: Any, kept_bytes: int, **options: Any) -> None:
         super().__init__(*arguments, **options)
         self.kept = KeptTables(kept_bytes)
+        self.has_catalog = False  # the running statement may create objects of PostgreSQL's catalog
         self._cursors: list[duckdb.DuckDBPyConnection] = []
         self._has_one_thread = False
 
@@ -54,14 +62,18 @@ class WorkerEngine(Engine):
         return self.kept.select(cursor, source, small)
 
     def end_statement(self) -> None:
-        """Drops its settings, and the rows that its cursors have."""
+        """Drops its settings, its catalog, and the rows that its cursors have."""
         self.kept.end_statement()
         self._settings = []
         self.reads_postgres = False
         while self._cursors:
             self._cursors.pop().close()
+        if self.has_catalog and self._root is not None:
+            self._root.execute(f"DROP SCHEMA IF EXISTS {SCHEMA} CASCADE")
+        self.has_catalog = False
 
     def close(self) -> None:
+        self.has_catalog = False  # it goes with the database, which may have failed
         self.end_statement()
         if self._root is not None:
             self._root.close()
@@ -110,17 +122,41 @@ class Engines:
         self._is_shared = False
 
 
-def plain_tables(text: str, find: Callable[[set[str]], Tables]) -> Tables | None:
-    """Returns the tables of a text that is one query, and reads nothing else."""
+def query_of_write(text: str) -> str | None:
+    """Returns a query that reads all that a statement does, if that is one write of rows. It is only for `plain_tables`."""
+    statements = split(text)
+    if len(statements) != 1:
+        return None
+    statement = statements[0]
+    try:
+        if changed_table(statement) is None:
+            target = target_of(statement)
+            return target.rest if target and target.command == CREATE else None
+        found = clauses_of(statement.with_numbered_parameters())
+    except InvalidError:  # which is raised again when the statement runs
+        return None
+    expressions = [found.condition, *(each for clause in found.clauses for each in (clause.condition, *clause.values))]
+    values = ["1", *(f"({each}\n)" for each in expressions if each), *(f"{each}\n" for each in found.returning)]
+    sources = [".".join(map(quote_name, found.target.path))]
+    if found.source:
+        sources.append(f"({found.source}\n)" if found.target.command == INSERT else found.source)
+    head = f"WITH {'RECURSIVE ' * found.is_recursive}{found.named_queries}\n" if found.named_queries else ""
+    return f"{head}SELECT {', '.join(values)} FROM {', '.join(sources)}"
+
+
+def plain_tables(text: str, find: Callable[[set[str]], Tables], has_catalog: bool) -> Tables | None:
+    """Returns the tables of a text that is one query, and reads nothing else. With has_catalog, it may read only PostgreSQL's catalog instead."""
     if "kafka" in text.lower():  # which gets views of topics, and those are not checked
         return None
     statements = split(text)
-    names = plain_names(statements[0]) if len(statements) == 1 else None
+    names = plain_names(statements[0], is_catalog_table if has_catalog else None) if len(statements) == 1 else None
     if names is None:
         return None
     tables = find(names)
     if any("kafka" in view.document["query"].lower() for view in tables.views.values()):
         return None
     known = {table.rpartition(".")[2].lower() for table in tables.names_with_views}
+    if has_catalog and names & known and any(map(is_catalog_table, statements[0].nodes)):  # it would find their views unchecked
+        return None
     known |= {name for node in statements[0].nodes for name, _, _ in node.named_queries}
     return tables if names <= known else None  # DuckDB takes an unknown name for the path of a file

@@ -31,7 +31,7 @@ from ..._warnings import ResultWarning
 from ..postgres.dialect import needs_objects
 from ..postgres.known import KnownTables
 from ..postgres.query import PostgresQuery
-from .engines import Engines, WorkerEngine, plain_tables
+from .engines import Engines, WorkerEngine, plain_tables, query_of_write
 from .kept import MAX_ROWS
 from .query import Query
 from .repeatable import is_repeatable
@@ -110,9 +110,11 @@ class Worker:
         self._found = None
         has_failed = False
         try:
-            plain = self._plain_tables(request, engines.attached())
+            has_catalog = bool(request.get("postgres")) and needs_objects(Statement(request["query"]))
+            plain = self._plain_tables(request, engines.attached(), has_catalog)
             engine = engines.take(plain)
-            engine.kept.may_copy = plain is not None and not request.get("describe")
+            engine.has_catalog = has_catalog
+            engine.kept.may_copy = self._found is not None and not request.get("describe")
             self._answer(engine, request)
             self._send(b"D", b"")
         except Exception as error:  # noqa: BLE001
@@ -136,18 +138,22 @@ class Worker:
         self._found = found and replace(found, fingerprint=None)  # which does not cover the other names
         return self._database._find_tables(names, check)
 
-    def _plain_tables(self, request: dict[str, Any], attached: list[str]) -> Tables | None:
+    def _plain_tables(self, request: dict[str, Any], attached: list[str], has_catalog: bool) -> Tables | None:
         """Returns the tables of a request if it leaves its database as it is, apart from their views and copies."""
         session = request.get("postgres")
         text = request["query"]
         lacks_types = not all(each["type"] for each in session["parameters"]) if session else "?" in text or "$" in text
         infers_types = request.get("describe") and lacks_types  # for which tables replace the views
-        if infers_types or (session and needs_objects(Statement(text))):
+        if infers_types:
             return None
-        if session:
+        of_write = query_of_write(text)
+        if session and of_write is None:
             serialize_both(text)  # PostgresQuery needs the verbose form
-        self._found = plain_tables(text, lambda names: self._database._find_tables(names, attached, MAX_ROWS))
-        return self._found
+        plain = plain_tables(of_write or text, lambda names: self._database._find_tables(names, attached, MAX_ROWS), has_catalog)
+        # A write must not read a state from before its start, and no fingerprint covers the catalog.
+        if of_write is None and not has_catalog:
+            self._found = plain
+        return plain
 
     def _new_engine(self, **settings: str) -> WorkerEngine:
         engine = WorkerEngine(
