@@ -71,7 +71,7 @@ with connect(NODES[0], logins[0]) as connection, connection.cursor() as cursor:
     for text, count in (
         ("create table mine as from open_log", 100),
         ("delete from open_keyed where n < 50", 50),
-        ("insert into open_keyed from mine", 100),
+        ("insert into open_keyed from mine where n < 50", 50),
     ):
         cursor.execute(text)
         assert cursor.fetchall() == [(count,)], text
