@@ -61,7 +61,11 @@ run_zones() { (cd interop && package_bench ./cluster BytesBetweenZones 1x) | as_
 
 # The rest are tools, whose figures are not published.
 run_cleaner() { program ./bench -parts=cleaner -servers=tidemark,kafka -rounds=5 -warm=40s; }
-run_direct() { program ./bench -parts=throughput -servers=tidemark,tidemark-direct -phase=4s -rounds=5; }
+run_direct() {
+	for tail in false true; do
+		program ./bench -parts=throughput -workload=1k-none -servers=tidemark,tidemark-direct,kafka -phase=2s -warm=50s -tail=$tail
+	done
+}
 run_cold() { program ./bench -parts=cold -servers=tidemark,kafka; }
 run_groups() { program ./bench groups -settle 5s -idle 5s; }
 run_profile() { INTEROP_BINARY="" program ./bench profile -phase 4s -warm 5s; } # builds a binary with symbols
@@ -82,6 +86,7 @@ run_oldpartitions() { (cd interop && package_bench ./lake OldPartitions 1x -time
 run_puts() { package_bench ./objstore/dir LargeObjects 50x; }
 run_bulk() { python_bench venv bulk_bench.py; }
 run_disk() { package_bench ./internal/engine/partition BesideTheDisk 8x; }
+run_calls() { python_bench venv calls_bench.py 2000000 5; }
 run_scale() { python_bench venv-lake scale_bench.py; }
 run_small() { python_bench venv small_bench.py query tables tpch; }
 run_rebuild() { (cd interop && package_bench ./flights Rebuild 1x -timeout 1h); }
