@@ -177,7 +177,7 @@ func (m *scanMemory) step(f func() error) error {
 	defer m.release()
 	size := max(m.firstSize, m.budget.expectedSize(m.subject))
 	m.firstSize = 0
-	if size > 0 {
+	if size > 0 && m.bytes == 0 { // a batch that was sent outside a step may have reserved it
 		if err := m.acquire(size); err != nil {
 			return err
 		}

@@ -17,26 +17,33 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-const largeRow = 2 << 20
+const (
+	largeRow     = 2 << 20
+	largeColumns = "k int64, v string"
+)
 
 // withLargeRows makes the table "big" with three rows, and a budget for two of them.
 func (r *rig) withLargeRows(options protocol.Options) {
-	schema := arrowtest.Schema("k int64, v string")
 	options.Buckets = 1
-	_, err := r.node.Catalog.Create(r.ctx, "big", schema, options)
+	_, err := r.node.Catalog.Create(r.ctx, "big", arrowtest.Schema(largeColumns), options)
 	require.NoError(r.t, err)
+	r.writeLargeRows("1", "2", "3")
+	r.Scans.largeRows = newLargeRows(2*largeCopies*largeRow + largeRow)
+}
+
+func (r *rig) writeLargeRows(keys ...string) {
+	schema := arrowtest.Schema(largeColumns)
 	w, err := r.Writes.OpenWriter(r.ctx, flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"big"}}, schema, WriterOptions{})
 	require.NoError(r.t, err)
-	for _, key := range []string{"1", "2", "3"} {
+	for _, key := range keys {
 		require.NoError(r.t, w.Write(r.ctx, Input{Rows: arrowtest.Rows(r.t, schema, "["+key+`,"`+strings.Repeat("x", largeRow)+`"]`)}))
 		require.NoError(r.t, w.Flush())
 	}
 	require.NoError(r.t, w.Close())
-	r.Scans.largeRows = newLargeRows(2*largeCopies*largeRow + largeRow)
 }
 
-func (r *rig) readLargeRows(take func()) (rows int64, err error) {
-	p, err := r.Plans.Plan(r.ctx, "big", flightrpc.Selection{})
+func (r *rig) readLargeRows(selection flightrpc.Selection, take func()) (rows int64, err error) {
+	p, err := r.Plans.Plan(r.ctx, "big", selection)
 	if err != nil {
 		return 0, err
 	}
@@ -58,7 +65,7 @@ func TestReadersOfLargeRowsTakeTurns(t *testing.T) {
 				proceed := make(chan struct{})
 				for range 8 {
 					readers.Go(func() {
-						read, _ := r.readLargeRows(func() {
+						read, _ := r.readLargeRows(flightrpc.Selection{}, func() {
 							holding.Add(1)
 							<-proceed
 						})
@@ -76,16 +83,31 @@ func TestReadersOfLargeRowsTakeTurns(t *testing.T) {
 	}
 }
 
+func TestAReadOfLargeRowsAtAnEarlierOffsetFreesItsMemory(t *testing.T) {
+	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
+		r.withLargeRows(protocol.Options{PrimaryKey: []string{"k"}})
+		table, err := r.Catalog.DescribeTable(r.ctx, protocol.Named{Name: "big"})
+		require.NoError(t, err)
+		at := []protocol.BucketOffset{{Bucket: table.Buckets[0].Bucket, Offset: 3}}
+		r.writeLargeRows("1")
+
+		rows, err := r.readLargeRows(flightrpc.Selection{At: at}, func() {})
+		require.NoError(t, err)
+		require.EqualValues(t, 3, rows)
+		require.Zero(t, r.Scans.largeRows.heldBytes())
+	})
+}
+
 func TestAReaderOfLargeRowsIsRefusedWhileOthersTakeNothing(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		r.withLargeRows(protocol.Options{})
 		var paused sync.WaitGroup
 		proceed := make(chan struct{})
 		for range 2 {
-			paused.Go(func() { _, _ = r.readLargeRows(func() { <-proceed }) })
+			paused.Go(func() { _, _ = r.readLargeRows(flightrpc.Selection{}, func() { <-proceed }) })
 			synctest.Wait()
 		}
-		_, err := r.readLargeRows(func() {})
+		_, err := r.readLargeRows(flightrpc.Selection{}, func() {})
 		require.ErrorIs(t, err, errNoScanMemory)
 		r.write(r.tableWriter(), "[1,1]")
 		require.Equal(t, "[1,1]", r.read(flightrpc.Selection{}), "small rows do not wait")
