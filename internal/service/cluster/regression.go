@@ -50,7 +50,8 @@ func (m *Member) checkRegression(ctx context.Context) error {
 	return m.advancePosition(ctx)
 }
 
-// suspendDeletion keeps settings that may be outdated from deleting records.
+// suspendDeletion keeps settings that may be outdated from deleting records. It is in force on return, since logs and tables open
+// before the node next follows the metadata.
 func (m *Member) suspendDeletion(ctx context.Context) error {
 	for !topicview.SuspendsDeletion(m.o.Meta.View()) {
 		suspend, err := topicview.SuspendDeletion(m.o.Meta.View())
@@ -61,7 +62,7 @@ func (m *Member) suspendDeletion(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return m.o.Catalog.LoadNodeSettings(m.o.Meta.View(), m.o.Env.Log)
 }
 
 // compareLogs tells the metadata what the data directory holds, and that none of it may be led before the logs are compared.
