@@ -23,10 +23,7 @@ func (r *Replica) Position(ctx context.Context) (Position, error) {
 	l := r.log
 	for {
 		l.front.appending.Lock()
-		p := Position{LeaderEpoch: l.front.epoch.Load(), LastEpoch: -1, LogStart: l.store.LogStart(), LogEnd: l.store.LogEnd()}
-		if epoch, ok := l.store.EpochForOffset(p.LogEnd - 1); ok {
-			p.LastEpoch = epoch
-		}
+		p := Position{LeaderEpoch: l.front.epoch.Load(), LastEpoch: r.lastEpoch(), LogStart: l.store.LogStart(), LogEnd: l.store.LogEnd()}
 		r.mu.Lock()
 		durable, pending := r.local >= p.LogEnd, r.lastRound
 		r.lastRound = nil
@@ -45,6 +42,15 @@ func (r *Replica) Position(ctx context.Context) (Position, error) {
 	}
 }
 
+// lastEpoch returns the leader epoch of the last record, or -1. The caller holds the appending lock.
+func (r *Replica) lastEpoch() int32 {
+	store := r.log.store
+	if epoch, isKnown := store.EpochForOffset(store.LogEnd() - 1); isKnown {
+		return epoch
+	}
+	return -1
+}
+
 // following returns an error unless the replica follows the leader of this epoch. The caller holds the appending lock.
 func (r *Replica) following(epoch int32) error {
 	if r.leads.Load() || r.log.front.epoch.Load() != epoch {
@@ -60,6 +66,9 @@ func (r *Replica) change(at Position, f func() error) error {
 	l.front.appending.Lock()
 	defer l.front.appending.Unlock()
 	if l.store.LogEnd() != at.LogEnd {
+		return ErrFenced
+	}
+	if r.lastEpoch() != at.LastEpoch { // another fetcher has truncated the log and copied up to the same end
 		return ErrFenced
 	}
 	if err := r.following(at.LeaderEpoch); err != nil {

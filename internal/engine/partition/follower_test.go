@@ -50,6 +50,25 @@ func TestAFollowerIgnoresTheAnswerToAFetchFromWhereItNoLongerIs(t *testing.T) {
 	}
 }
 
+func TestAFollowerIgnoresALateTruncationAfterItHasCopiedOtherRecordsToTheSameEnd(t *testing.T) {
+	withReplicas(t, nil, func(s *replicaSet) {
+		s.commit("a", "first")
+		s.write(batch.BuilderOptions{}, "a", "never committed")
+		s.elect(1, 0, 1, 2)
+		follower := s.logs[0].Replica()
+		at, err := follower.Position(s.Context())
+		require.NoError(s, err)
+		epoch, end := s.leader().EndOffsetForEpoch(at.LastEpoch)
+		require.Less(s, end, at.LogEnd)
+		s.commit("a", "second")
+		require.Equal(s, at.LogEnd, s.logs[0].Offsets().HighWatermark)
+
+		_, err = follower.Truncate(at, epoch, end)
+		require.ErrorIs(s, err, ErrFenced)
+		require.Equal(s, at.LogEnd, s.logs[0].Offsets().LogEnd)
+	})
+}
+
 func TestAFollowerTakesNothingOfAnAnswerWithACorruptBatch(t *testing.T) {
 	withReplicas(t, nil, func(s *replicaSet) {
 		s.write(batch.BuilderOptions{}, "a", "first")
