@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"time"
@@ -49,6 +50,7 @@ const (
 
 // shareLink is a proxy's session at one leader, for one session of a member.
 type shareLink struct {
+	id      uint64 // random
 	leader  int32
 	connect func(ctx context.Context, node int32) (PeerConn, error)
 
@@ -67,11 +69,11 @@ type shareLinkKey struct {
 // lockLink returns the link to a leader, which lives as long as the member's session. The caller unlocks it.
 func (s *shareCall) lockLink(leader int32) *shareLink {
 	links, key := &s.server.shareLinks, shareLinkKey{s.member, leader}
-	found, existed := links.LoadOrStore(key, &shareLink{leader: leader, connect: s.server.options.ConnectPeer})
+	found, existed := links.LoadOrStore(key, &shareLink{id: rand.Uint64(), leader: leader, connect: s.server.options.ConnectPeer})
 	link, _ := found.(*shareLink)
 	if !existed {
 		closing := &kmsg.ShareAcknowledgeRequest{
-			Version: forwardedShareVersion, GroupID: new(s.group), MemberID: s.forwardedMember(), ShareSessionEpoch: sharefetch.CloseEpoch,
+			Version: forwardedShareVersion, GroupID: new(s.group), MemberID: s.forwardedMember(link), ShareSessionEpoch: sharefetch.CloseEpoch,
 		}
 		context.AfterFunc(s.member.Context(), func() {
 			links.Delete(key)
@@ -117,8 +119,9 @@ func (l *shareLink) Request(ctx context.Context, req kmsg.Request) (kmsg.Respons
 }
 
 // forwardedMember differs from the member's id, since the member and its other proxies may have sessions at the same leader.
-func (s *shareCall) forwardedMember() *string {
-	return new(fmt.Sprint(s.memberID, proxySeparator, s.server.backend.NodeID()))
+// It also differs between links, since the close of one may arrive after the member's next session has begun.
+func (s *shareCall) forwardedMember(link *shareLink) *string {
+	return new(fmt.Sprint(s.memberID, proxySeparator, link.id))
 }
 
 // finishLocked notes the outcome of a request. After a failure the next fetch opens another session.
@@ -193,7 +196,7 @@ func (s *shareCall) acknowledgeAtLeader(leader int32, topics []kmsg.ShareAcknowl
 	ctx, cancel := context.WithTimeout(s.conn.ctx, forwardedShareTimeout)
 	defer cancel()
 	req := &kmsg.ShareAcknowledgeRequest{
-		Version: forwardedShareVersion, GroupID: &s.group, MemberID: s.forwardedMember(), ShareSessionEpoch: link.epoch, IsRenewAck: mayRenew, Topics: topics,
+		Version: forwardedShareVersion, GroupID: &s.group, MemberID: s.forwardedMember(link), ShareSessionEpoch: link.epoch, IsRenewAck: mayRenew, Topics: topics,
 	}
 	resp, err := req.RequestWith(ctx, link)
 	link.finishLocked(err == nil && resp.ErrorCode == codeNone)
@@ -268,7 +271,7 @@ func (f *shareFetchAnswer) exchangeLocked(link *shareLink, partitions []assignor
 	ctx, cancel := context.WithTimeout(f.conn.ctx, forwardedShareTimeout)
 	defer cancel()
 	req := &kmsg.ShareFetchRequest{
-		Version: forwardedShareVersion, GroupID: &f.group, MemberID: f.forwardedMember(), ShareSessionEpoch: link.epoch,
+		Version: forwardedShareVersion, GroupID: &f.group, MemberID: f.forwardedMember(link), ShareSessionEpoch: link.epoch,
 		MaxWaitMillis: int32(wait.Milliseconds()), MaxBytes: int32(f.fetch.MaxBytes), MaxRecords: int32(f.fetch.MaxRecords),
 	}
 	if f.fetch.Exact {
