@@ -4,6 +4,7 @@
 # machine was otherwise idle. With the same DIR, it repeats only those that failed, were disturbed or are missing.
 #
 # With names, it runs those benchmarks or tools, and changes no page. The output of each is in DIR/NAME.txt.
+# `bin/publish write DIR SECTION` then writes a single table.
 #
 #   bench/all.sh DIR [NAME...]
 set -euo pipefail

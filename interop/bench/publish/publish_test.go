@@ -48,6 +48,15 @@ func TestSectionsGetMediansRangesAndRatios(t *testing.T) {
 	require.Contains(t, contents(t, root, "docs/charts/c.svg"), ">2,500<")
 }
 
+func TestASectionThatIsWrittenAloneStatesItsCommit(t *testing.T) {
+	root := repository(t, nil)
+	require.ErrorContains(t, write(root, root, "other"), "no section is called other")
+	require.NoError(t, write(root, root, "t"))
+	page := contents(t, root, "docs/benchmarks.md")
+	require.Contains(t, page, "0.050\n\nThese figures are of commit c1.\n\n<!-- bench:t end -->")
+	require.NotContains(t, page, "c1 2")
+}
+
 func TestANegativeFigureKeepsTwoDigits(t *testing.T) {
 	require.Equal(t, "-0.45", number(-0.4475))
 	require.Equal(t, "-120", number(-123))

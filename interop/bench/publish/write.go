@@ -1,10 +1,12 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"text/template"
 
@@ -17,14 +19,21 @@ var (
 	section = regexp.MustCompile(`(?s)<!-- bench:(\S+) begin -->\n(.*?)<!-- bench:\S+ end -->`)
 )
 
-// write puts the figures of dir into the repository at root. It changes no file unless all figures can be published.
-func write(dir, root string) error {
+// write puts the figures of dir into the repository at root. It changes no file unless all figures can be published. With
+// names, it fills only those sections, and states their commit in each.
+func write(dir, root string, names ...string) error {
 	tables, err := template.ParseFiles(filepath.Join(root, "bench", "tables.tmpl"))
 	if err != nil {
 		return err
 	}
 	r := &results{dir: dir, figures: map[string]map[figure.Key][]float64{}, charts: map[string]drawing{}}
+	if unknown := slices.IndexFunc(names, func(name string) bool { return tables.Lookup(name) == nil }); unknown >= 0 {
+		return fmt.Errorf("no section is called %s", names[unknown])
+	}
 	for _, t := range tables.Templates() { // so that the conditions are those of all benchmarks
+		if !isChosen(t.Name(), names) {
+			continue
+		}
 		if err := t.Execute(io.Discard, r); err != nil {
 			return err
 		}
@@ -35,7 +44,7 @@ func write(dir, root string) error {
 		if err != nil {
 			return err
 		}
-		if files[page], err = fillSections(string(text), tables, r); err != nil {
+		if files[page], err = fillSections(string(text), tables, r, names); err != nil {
 			return err
 		}
 	}
@@ -50,16 +59,26 @@ func write(dir, root string) error {
 	return nil
 }
 
-func fillSections(page string, tables *template.Template, r *results) (string, error) {
+func isChosen(section string, names []string) bool {
+	return len(names) == 0 || slices.Contains(names, section)
+}
+
+func fillSections(page string, tables *template.Template, r *results, names []string) (string, error) {
 	var filled strings.Builder
 	copied := 0
 	for _, at := range section.FindAllStringSubmatchIndex(page, -1) {
 		name, begin, end := page[at[2]:at[3]], at[4], at[5]
+		if !isChosen(name, names) {
+			continue
+		}
 		var text strings.Builder
 		if err := tables.ExecuteTemplate(&text, name, r); err != nil {
 			return "", err
 		}
 		filled.WriteString(page[copied:begin] + "\n" + strings.TrimSpace(text.String()) + "\n\n")
+		if len(names) > 0 {
+			fmt.Fprintf(&filled, "These figures are of commit %s.\n\n", r.Conditions.Commit)
+		}
 		copied = end
 	}
 	return filled.String() + page[copied:], nil
