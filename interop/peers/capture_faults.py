@@ -108,6 +108,25 @@ class Kills(Scene):
             self.db.captures.pause(self.name)
             self.assertEqual(count(), 20000)
 
+    def test_reads_of_a_failing_capture_still_fail_after_a_restart(self) -> None:
+        self.use_own_postgres()
+        self.capture(PLAIN)
+        self.sql("alter system set synchronous_standby_names = 'tidemark'")
+        self.sql("select pg_reload_conf()")
+        until("it fails", lambda: "synchronous_standby_names" in self.db.captures.describe(self.name).reason)
+        self.sql("alter system reset synchronous_standby_names")  # from the next start on
+        self.server.kill()
+        self.pg.stop()
+        self.server.start()
+        with tidemark.connect(self.db._connection.uri) as strict:
+            count = strict.table(f"{self.name}.t").count_rows
+            self.assertRaises(tidemark.OutdatedError, count)
+            until("it fails in a way that may pass", lambda: "refused" in self.db.captures.describe(self.name).reason)
+            self.assertRaises(tidemark.OutdatedError, count)
+            self.pg.start()
+            until("it runs", lambda: self.db.captures.describe(self.name).state == "running")
+            self.assertEqual(count(), 300)
+
     def test_a_recovery_from_the_store_goes_on_without_a_repair(self) -> None:
         self.capture(PLAIN)
         self.step(CHANGE)

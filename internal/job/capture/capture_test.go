@@ -155,3 +155,14 @@ func FuzzEveryTableGetsAValidName(f *testing.F) {
 		}
 	})
 }
+
+func TestAFailureThatNeedsAPersonOutlastsItsWorker(t *testing.T) {
+	earlier := status{Generation: 2, Failure: "no route to the source", Requested: 3, NeedsPerson: true}
+	after := func(now status) status {
+		now.inherit(earlier)
+		return now
+	}
+	require.Equal(t, earlier, after(status{Generation: 2}))
+	require.Equal(t, status{Generation: 2, Failure: "timeout", NeedsPerson: true}, after(status{Generation: 2, Failure: "timeout"}))
+	require.Equal(t, status{Generation: 3}, after(status{Generation: 3}), "a person has changed the capture")
+}

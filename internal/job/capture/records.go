@@ -175,6 +175,18 @@ type status struct {
 	NeedsPerson bool `json:"needs_person,omitempty"`
 }
 
+// inherit keeps a failure that needs a person, since a restart or a move does not end it.
+func (s *status) inherit(earlier status) {
+	if !earlier.NeedsPerson || earlier.Generation != s.Generation {
+		return
+	}
+	s.NeedsPerson = true
+	if s.Failure == "" {
+		s.Failure = earlier.Failure
+		s.Requested = earlier.Requested
+	}
+}
+
 func loadDefinition(view *meta.State, name string) (*definition, error) {
 	var d definition
 	if found, err := jobrecord.Load(view, definitionPrefix+name, &d); !found {

@@ -40,6 +40,7 @@ type worker struct {
 
 	sessionStart time.Time // used only by sessions
 	isStreaming  atomic.Bool
+	hasStreamed  atomic.Bool
 	changed      chan struct{}
 	slot         atomic.Pointer[slotReport]
 	// servers are those of the latest session, and leftSlots has warnings about the other hosts.
@@ -122,6 +123,7 @@ func (w *worker) requestCount() int64 {
 func (w *worker) setStreaming(isStreaming bool) {
 	if isStreaming {
 		w.job.Report(streamPart, nil)
+		w.hasStreamed.Store(true)
 	}
 	if w.isStreaming.Swap(isStreaming) != isStreaming {
 		supervisor.Wake(w.changed)
@@ -145,6 +147,11 @@ func (w *worker) reportStatus(ctx context.Context) error {
 			now.Requested = w.requestCount()
 		}
 		view := w.service.o.Meta.View()
+		var earlier status
+		_, _ = jobrecord.Read(view, statusKey(w.def.Name), &earlier) // one that cannot be read is replaced
+		if !w.hasStreamed.Load() {
+			now.inherit(earlier)
+		}
 		stored, exists := view.Get(statusKey(w.def.Name))
 		// The key is made with the definition, so a late report does not bring it back.
 		if exists && !bytes.Equal(jobrecord.Encode(now), stored.Value) {

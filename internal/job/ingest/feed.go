@@ -151,9 +151,9 @@ func (f *feed) delays() []tableservice.Problem {
 	isFailing := f.saved.isFailing(d)
 	needsPerson := isFailing && f.saved.NeedsPerson
 	if w, found := f.reads.host.workers.Get(d.Name); found && w.def.Version == d.Version {
-		failures := w.job.Failures()
+		var failures []supervisor.Failure
+		failures, needsPerson = w.failures()
 		isFailing = slices.ContainsFunc(failures, func(f supervisor.Failure) bool { return !errors.Is(f.Err, errRebuilding) })
-		needsPerson = w.needsPerson(failures)
 	}
 	const format = "table %q may be out of date, because %s %q is %s; see 'tidemark %s describe %[3]s'"
 	var p tableservice.Problem

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 
@@ -85,4 +86,34 @@ func TestUnsavedProgressStaysVisibleWhileAWorkerIsReplaced(t *testing.T) {
 		stop()
 		expect("after its last save, for a read that began before")
 	})
+}
+
+func TestAFailureThatNeedsAPersonOutlastsItsWorker(t *testing.T) {
+	log := registrytest.Log(t, meta.NewestLevel)
+	s := New(Options{Env: tablejob.Env{Meta: log}})
+	d := &definition{IngestionSpec: protocol.IngestionSpec{Name: "i"}, Source: 1}
+	d.Version = 7
+	saved := progress{Positions: []position{{Next: 5}}, Failure: "no leader", Failed: d.Version, NeedsPerson: true}
+	_, err := log.Do(t.Context(), jobrecord.Put(d.progressKey(), saved))
+	require.NoError(t, err)
+	w := s.Host.newWorker(d, supervisor.NewJob(supervisor.Options{}))
+	_, needsPerson := w.failures()
+	require.True(t, needsPerson, "before the worker runs")
+	w.tracker.load(saved)
+	w.tracker.sawEnd(0, 9)
+	p, _ := w.report()
+	require.Equal(t, saved, p)
+
+	w.job.Report(supervisor.Whole, errors.New("a new failure that may pass"))
+	p, _ = w.report()
+	require.True(t, p.NeedsPerson)
+	w.tracker.update(func(p *progress) { p.at(0).Next = 6 })
+	p, _ = w.report()
+	require.False(t, p.NeedsPerson)
+
+	w.tracker.inherit(p, 2)
+	w.tracker.update(func(p *progress) { p.at(0).Next = 9 })
+	require.NotEmpty(t, w.tracker.inheritedFailure(), "the other partition may be the one that fails")
+	w.tracker.sawEnd(1, 0)
+	require.Empty(t, w.tracker.inheritedFailure())
 }

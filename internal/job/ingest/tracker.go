@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"maps"
 	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
@@ -19,12 +20,40 @@ type tracker struct {
 	ends     map[int32]int64
 	// acknowledged is that of the last [backlog].
 	acknowledged []int64
+	// inherited is the failure of an earlier worker. It lasts while stalledAt has the position of a partition.
+	inherited string
+	stalledAt map[int32]int64
 }
 
 func newTracker() *tracker { return &tracker{touched: make(chan struct{}, 1), ends: map[int32]int64{}} }
 
 func (t *tracker) touch() {
 	supervisor.Wake(t.touched)
+}
+
+// inherit keeps the failure of an earlier worker until each of some partitions has moved on, or has nothing to store.
+func (t *tracker) inherit(saved progress, partitions int32) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.inherited = saved.Failure
+	t.stalledAt = map[int32]int64{}
+	for partition := range partitions {
+		t.stalledAt[partition] = saved.position(partition).Next
+	}
+}
+
+// inheritedFailure returns "" once that has ended.
+func (t *tracker) inheritedFailure() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.stalledAt, func(partition int32, stalled int64) bool {
+		end, isKnown := t.ends[partition]
+		return t.progress.position(partition).Next > stalled || (isKnown && end == stalled)
+	})
+	if len(t.stalledAt) == 0 {
+		return ""
+	}
+	return t.inherited
 }
 
 // load sets the stored progress, without the failure of an earlier worker.

@@ -62,6 +62,14 @@ func (h *Host) newWorker(d *definition, job *supervisor.Job) *worker {
 	for partition, finding := range d.Lost {
 		w.lost.Store(partition, finding)
 	}
+	view := h.o.Meta.View()
+	if saved := progressWithProblems(view, d); saved.isFailing(d) && saved.NeedsPerson && d.Topics == "" {
+		partitions := int32(1) // of a topic that was deleted, the end is never seen
+		if topic, exists := view.TopicByID(d.TopicID); exists {
+			partitions = topic.Partitions()
+		}
+		w.tracker.inherit(saved, partitions)
+	}
 	return w
 }
 
@@ -150,10 +158,10 @@ func (w *worker) report() (p progress, loaded bool) {
 			p.LastError = ""
 		}
 	}
-	failures := w.job.Failures()
+	failures, needsPerson := w.failures()
 	p.Failure = supervisor.Summarize(failures)
 	p.Blocked = firstBlocker(failures)
-	p.NeedsPerson = w.needsPerson(failures)
+	p.NeedsPerson = needsPerson
 	if p.Failure != "" {
 		p.Failed = w.def.Version
 		p.Rebuilding = !slices.ContainsFunc(failures, func(f supervisor.Failure) bool { return !errors.Is(f.Err, errRebuilding) })
@@ -161,9 +169,15 @@ func (w *worker) report() (p progress, loaded bool) {
 	return p, loaded
 }
 
-func (w *worker) needsPerson(failures []supervisor.Failure) bool {
-	return slices.ContainsFunc(failures, func(f supervisor.Failure) bool {
-		return !errors.Is(f.Err, errRebuilding) && tablejob.NeedsPerson(w.job, f)
+// failures returns those of the job, or else the one that a restart or a move has not ended.
+func (w *worker) failures() (failures []supervisor.Failure, needsPerson bool) {
+	failures = w.job.Failures()
+	inherited := w.tracker.inheritedFailure()
+	if len(failures) == 0 && inherited != "" {
+		failures = []supervisor.Failure{{Err: errors.New(inherited)}}
+	}
+	return failures, slices.ContainsFunc(failures, func(f supervisor.Failure) bool {
+		return !errors.Is(f.Err, errRebuilding) && (inherited != "" || tablejob.NeedsPerson(w.job, f))
 	})
 }
 
