@@ -30,6 +30,8 @@ type plan struct {
 	change func(*definition)
 	// truncation is the group's only record.
 	truncation *convert.Truncate
+	// formerNames is set instead, only by [run.convert], if the records are to be decoded again with these columns renamed.
+	formerNames map[string]string
 }
 
 // inHalves takes two or more records.
@@ -46,6 +48,12 @@ func failing(reason error) plan {
 // plan is [run.convert], with the checks that read the table's rows.
 func (r *run) plan(ctx context.Context, g group) (plan, error) {
 	p, err := r.convert(ctx, g)
+	if p.formerNames != nil {
+		defer func(usual *convert.Converter) { r.converter = usual }(r.converter)
+		r.converter = r.newConverter(r.def.Truncation)
+		r.converter.Rename(p.formerNames)
+		p, err = r.convert(ctx, group{records: g.records})
+	}
 	if err == nil && p.changes != nil {
 		err = r.checkSourceKeys(ctx, p.table, g.records, p.changes, p.batch)
 	}
@@ -76,6 +84,9 @@ func (r *run) convert(ctx context.Context, g group) (plan, error) {
 	}
 	if p, err := r.planKeyChange(ctx, table, g.records, changes); err != nil || p.splitAt > 0 || p.batch != nil {
 		return p, err
+	}
+	if p := r.planFormerNames(table, changes); p.splitAt > 0 || p.formerNames != nil {
+		return p, nil
 	}
 	if p, err := r.planRename(table, g.records, changes); err != nil || p.splitAt > 0 || p.batch != nil {
 		return p, err

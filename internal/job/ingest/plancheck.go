@@ -80,6 +80,7 @@ func (rf *Refills) checkPlanOf(ctx context.Context, d *definition, plan rebuild.
 	for _, from := range slices.Sorted(maps.Keys(plan.Shape.Rename)) {
 		switch to := plan.Shape.Rename[from]; {
 		case from == to || !keepsOldName(trials, from, to):
+		case plan.IsInPlace && d.Format == protocol.FormatDebezium: // see [run.planFormerNames]
 		case plan.IsInPlace: // which is how a table is prepared for records with the new name
 			notes = append(notes, fmt.Sprintf("Records of ingestion %q still have the field %q, so new rows lack %q until they have that name.", d.Name, from, to))
 		default:

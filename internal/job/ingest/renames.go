@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -62,8 +64,62 @@ func (r *run) planRename(table *tablecatalog.Table, records []convert.Record, ch
 			pairs = append(pairs, name+"="+rename.gained[i])
 		}
 	}
-	return r.awaitDecision(records, fmt.Errorf("the source lost %q and gained %q; after a rename run `%s`, and otherwise `%s`", rename.lost, rename.gained,
-		tableCommand("alter", table, "--rename", cmdline.JoinList(pairs...)), tableCommand("alter", table, "--drop", cmdline.JoinList(rename.lost...))))
+	cause := fmt.Errorf("the source lost %q and gained %q; after a rename run `%s`, and otherwise `%s`", rename.lost, rename.gained,
+		tableCommand("alter", table, "--rename", cmdline.JoinList(pairs...)), tableCommand("alter", table, "--drop", cmdline.JoinList(rename.lost...)))
+	if slices.ContainsFunc(table.Versions, func(v arrowcast.Version) bool { return v.Schema.HasField(rename.gained[0]) }) {
+		cause = fmt.Errorf("%w; but if the event is from before %q was dropped, add that to the ingestion's --exclude", cause, rename.gained[0])
+	}
+	return r.awaitDecision(records, cause)
+}
+
+// planFormerNames handles events from before a rename, which another partition or a restarted connector can still send. The plan is
+// zero if there are none.
+func (r *run) planFormerNames(table *tablecatalog.Table, changes *convert.Changes) plan {
+	if convert.IsDocumentKey(table.Options.PrimaryKey) {
+		return plan{}
+	}
+	var first map[string]string
+	var latest []convert.SourceColumn
+	for i := range changes.Events {
+		columns := changes.Events[i].Columns
+		if len(columns) == 0 || slices.Equal(columns, latest) {
+			continue
+		}
+		names := r.formerNames(table, columns)
+		if latest == nil {
+			first = names
+		} else if !maps.Equal(names, first) {
+			return isolating(int32(i))
+		}
+		latest = columns
+	}
+	return plan{formerNames: first}
+}
+
+// formerNames returns the present names of those of an event's columns that the table has renamed, or nil. A name is a new column
+// instead if the event also has the renamed one, or if the event before it had neither.
+func (r *run) formerNames(table *tablecatalog.Table, columns []convert.SourceColumn) (names map[string]string) {
+	renamed := sync.OnceValue(func() map[string]string { return renamedColumns(table) })
+	has := func(columns []convert.SourceColumn, name string) bool {
+		return slices.ContainsFunc(columns, func(c convert.SourceColumn) bool { return c.Name == name })
+	}
+	for _, c := range columns {
+		if table.Newest().Schema.HasField(c.Name) || r.converter.Excludes(c.Name) {
+			continue
+		}
+		name, isRenamed := renamed()[c.Name]
+		if !isRenamed || has(columns, name) || slices.Contains(table.Options.PrimaryKey, name) {
+			continue
+		}
+		if before := r.worker.tracker.sourceColumns(); !has(before, name) && !has(before, c.Name) {
+			continue
+		}
+		if names == nil {
+			names = map[string]string{}
+		}
+		names[c.Name] = name
+	}
+	return names
 }
 
 // awaitDecision holds up the first of some records, or fails it if a person has decided to skip it.

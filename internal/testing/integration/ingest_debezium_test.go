@@ -420,6 +420,49 @@ func TestIngest_AColumnThatMayBeRenamedWaitsForADecision(t *testing.T) {
 	})
 }
 
+func TestIngest_AnEventFromBeforeARenameFillsTheRenamedColumn(t *testing.T) {
+	for name, keyType := range map[string]string{"without schemas": "", "with schemas": "int64"} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 2)
+				r.create(debezium)
+				c := r.connector()
+				c.keyType = keyType
+				event := func(partition int32, id int, column string) {
+					c.partition = partition
+					c.fields = fmt.Sprintf(`{"field":%q,"type":"int64","optional":true}`, column)
+					c.event("c", fmt.Sprint(`"id":`, id), fmt.Sprintf(`%q:%d`, column, 10*id))
+				}
+				event(0, 1, "amount")
+				event(0, 2, "total")
+				c.send()
+				r.stopped(protocol.IngestionFailing, "--rename amount=total")
+				r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"amount": "total"}}))
+				r.caughtUp()
+				event(1, 3, "amount")
+				event(0, 4, "total")
+				event(1, 5, "amount")
+				event(0, 6, "total")
+				require.Zero(t, c.stored().Errors)
+				require.Equal(t, "id int64 not null, total int64", r.columnTypes())
+				require.ElementsMatch(t, []string{`{"total":10}`, `{"total":20}`, `{"total":30}`, `{"total":40}`, `{"total":50}`, `{"total":60}`}, r.read("rows", "total"))
+
+				event(0, 7, "other")
+				c.send()
+				r.stopped(protocol.IngestionFailing, "--drop total")
+				r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"total"}}))
+				r.caughtUp()
+				event(1, 8, "total")
+				c.send()
+				r.stopped(protocol.IngestionFailing, "add that to the ingestion's --exclude")
+				require.NoError(t, r.alter(`{"exclude": ["total"]}`))
+				require.Zero(t, r.caughtUp().Errors)
+				require.Equal(t, "id int64 not null, other int64", r.columnTypes())
+			})
+		})
+	}
+}
+
 // reshape waits until the table has its new shape.
 func (r *ingestRig) reshape(shape protocol.Reshape) {
 	started, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: shape})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"unicode/utf8"
 
@@ -64,6 +65,17 @@ func CheckUnmatched(spec protocol.IngestionSpec, options protocol.Options) error
 func (c *Converter) Excludes(column string) bool {
 	_, excluded := c.reshaping.excluded.field(column)
 	return excluded
+}
+
+// Rename makes the converter store some fields of each row in columns of other names. Call it before the first record.
+func (c *Converter) Rename(names map[string]string) {
+	for _, former := range slices.Sorted(maps.Keys(names)) {
+		if c.reshaping.copyNamed(names[former]) == nil {
+			c.reshaping.addCopy(copiedField{name: names[former], path: []string{former}})
+		}
+		c.reshaping.excluded = append(c.reshaping.excluded, []step{{name: former}})
+	}
+	c.values.reshape = c.reshapeDecoded
 }
 
 // decodeChosen is [Converter.decode] for the rows and fields that the definition chooses.
