@@ -156,6 +156,7 @@ CORRECTED = [
     "select total / 3 * 3 = total, (total + 0.51) / 3 = 0.67, total / id between 1.25 and 1.5, total / 3 > (select avg(total) from t) from t order by id",
     "select id, total / 3 / 7 in (1, 2) from (select *, avg(total) over () as mean from t) u where '0.2' < abs(total - mean) / mean order by id",
     "select id from t where name <> '1-2-3' and name not like '01/02/03' and '1-2-3'::text <> '' order by id",
+    "select ('1'::jsonb || '[]') -> 0 ->> 0, round(var_pop(ratio)::numeric, 2), round(corr(ratio, id)::numeric, 6) from t",
     "select x::text from (values (9), (10)) t(x) order by x",
     "select at, max(at) over (order by at) from (select t_us as at from t) u where at > '2026-01-01' order by at",
 ]
@@ -523,6 +524,10 @@ class Dialect(unittest.TestCase):
     def test_a_comparison_fails_if_a_floats_last_digits_would_decide_it(self) -> None:
         for ours in self.sessions("on").values():
             self.assertRaisesRegex(errors.DataError, "with one division", rows, ours, "select total / 3 / 7 * 21 = total from t")
+
+    def test_a_statistic_of_nan_is_refused(self) -> None:
+        for ours in self.sessions("on").values():
+            self.assertRaisesRegex(errors.DataError, "takes no NaN", rows, ours, "select var_pop(x) from (values ('NaN'::float8)) t(x)")
 
     def test_what_would_differ_is_refused_with_another_spelling(self) -> None:
         ours = self.sessions("on")["2"]

@@ -379,9 +379,9 @@ def _same_length(given: str, theirs: list[Any], ours: list[Any]) -> bool:
 # The differences that remain, by their example in the manual: which forms have them, and for which arguments and results.
 KNOWN: dict[str, tuple[str, Callable[[str, list[Any], list[Any]], bool]]] = {
     "10 / 3.0": (r"^(pow|to_char|regr_|covar_|corr)| \^ ", _loses_digits),
-    "var_pop(x) from (values ('NaN'::float8)) t(x)": ("^(regr_|covar_|corr|var|stddev|percentile_cont|mode)", _has("NaN|Infinity")),
+    "percentile_cont(0.5) within group (order by x) from (values ('-Infinity'::float8), (1)) t(x)": ("^(percentile_cont|mode)", _has("NaN|Infinity")),
     """'{"a": {"b": 1.50}}'::jsonb ->> 'a'""": ("json", _same_characters),
-    "('[1]'::jsonb || '[]') -> 0 ->> 0": (r"^(jsonb ->>? integer|json \|\| text|text \|\| json)$", _has(r"^\[\('[^\[{]|', '0'\)")),
+    "'1'::json || '2'": (r"^(jsonb ->>? integer|json \|\| text|text \|\| json)$", _has(r"^\[\('[^\[{]|', '0'\)")),
     "max(x) from (values (interval '24 hours'), (interval '1 day')) t(x)": (r"^(avg|max|min|mode|percentile_).*(interval|time)|interval [*/]|\* interval", _same_length),
     "'10:00:00.1234567'::time": (r"^cast\(text as time", _has(r"\.\d{7}")),
     "make_timestamptz(12, 1, 1, 0, 0, 0, 'Europe/Oslo')": ("^make_timestamptz", _has(r"^\[\('-?\d\d?'")),
@@ -423,7 +423,10 @@ def compare(systems: Systems, form: Form, constants: dict[int, str | None]) -> O
     ours = systems.our_results(translated, list(theirs))
     examples = []
     if translated != quoted and (failed := [part for part in theirs if part not in ours]):
-        earlier = systems.our_results(systems.translate(quoted, table, keeps_calls=True)[0], failed[:20])
+        if "takes no NaN" in translated:
+            spoiled = {_part(at, form) for at, row in enumerate(rows) if {"NaN", "Infinity", "-Infinity"} & {*row, *constants.values()}}
+            failed = [part for part in failed if part not in spoiled]
+        earlier = systems.our_results(systems.translate(quoted, table, keeps_calls=True)[0], failed[:20]) if failed else {}
         examples += [f"{rows[part]} with {constants}: only its correction fails" for part in earlier if is_same(theirs[part], earlier[part])]
         notices = notices if ours and not examples else set()
     for part in (part for part in ours if not is_same(theirs[part], ours[part])):

@@ -71,7 +71,7 @@ def _is_jsonb(session: Session, lineage: Lineage, value: Node) -> bool:
                 return True
         elif lineage.tree.written_type(origin) == "jsonb" or origin.function.startswith("jsonb_"):
             return True
-        elif id(origin) in session.arrows or origin.function == STAND_INS["#>"]:
+        elif id(origin) in session.arrows or origin.function in (STAND_INS["#>"], "||"):
             origins += [each for each in lineage.origins(_operands(origin)[:1]) if each not in origins]
     return False
 

@@ -288,6 +288,12 @@ def _percentile(call: Call) -> None:
         call.warn("DuckDB 1 ignores DESC for the percentile 0; use max")
 
 
+def _statistic(call: Call) -> None:
+    """Where PostgreSQL has NaN, DuckDB may have null, 0 or infinity."""
+    for at in (at for at, kind in enumerate(call.types) if kind in ("FLOAT", "DOUBLE")):
+        call.convert(at, f"if(NOT isfinite($1), error('{call.name} takes no NaN or infinity; leave those rows out with WHERE'), $1)")
+
+
 def _to_char(call: Call) -> None:
     places = re.search(r"[.D]([09]+)", call.text(1) or "", re.IGNORECASE)
     if call.types[0] == "FLOAT":
@@ -357,6 +363,7 @@ _TYPED_RULES = _by_name(
         "date_trunc": times.truncate,
         "timezone": times.move_to_zone,
         "round": _round,
+        "var_pop stddev_pop corr covar_pop covar_samp regr_intercept regr_r2 regr_slope regr_sxx regr_sxy regr_syy": _statistic,
         "to_char": _to_char,
         "+ - * /": _widen_reals,
         "= in nullif": _compare,
