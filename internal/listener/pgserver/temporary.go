@@ -13,6 +13,12 @@ func (c *session) withTemporaryDatabase(t tokens) (tokens, error) {
 	if err != nil {
 		return nil, err
 	}
+	if name := t; slices.Contains(c.settings.searchPath, "pg_temp") && name.take("create", "table") {
+		name.take("if", "not", "exists")
+		if !name.at(1).is(".") {
+			return nil, errorf("3F000", "search_path has no schema to create the table in; name one, or write CREATE TEMPORARY TABLE")
+		}
+	}
 	for i, each := range t {
 		if !t.at(i+1).is(".") || !each.isName() || each.value() != "pg_temp" {
 			continue

@@ -22,6 +22,8 @@ func TestPostgres_DefinitionsFollowTheSessionAndFailWithTheirSQLState(t *testing
 	f := startPostgres(t, nodetest.New(t))
 	f.expect(
 		"create schema Shop", "[]", "create schema shop", "42P06", "set search_path = shop", "[]",
+		"set search_path = pg_temp", "0A000", "set search_path = shop, pg_temp", "0A000",
+		"set search_path = pg_catalog, pg_temp", "[]", "create table stock (n bigint)", "3F000", "set search_path = shop", "[]",
 		"create table stock (n bigint)", "[]", "create table stock (a int)", "42P07", "create table kafka.x (a int)", "42000",
 		"alter table stock rename to goods", "[]", "drop table stock", "42P01", "create index on goods (n)", "[]",
 		"create table u (like goods)", "0A000", "select count(*) from shop.goods", "[[0]]",
