@@ -337,6 +337,17 @@ class ViewTest(ServerTest):
         self.assertCountEqual(self.rows("@.copy"), copied)
         self.assertEqual(self.db.table(self.named("@.copy")).schema.names, ["city", "total"])
 
+    def test_history_of_the_rest_outlasts_the_drop_of_another_column(self) -> None:
+        name = self.named("@.orders")
+        self.db.write(name, pa.table({"id": [1, 2], "pin": [1, 2], "_rest": ['{"a":1}', None]}), buckets=1)
+        self.create("@.v", "select id, _rest from @.orders", keep_expired=True)
+        self.trim(1)
+        self.db.views.pause(self.named("@.v"))
+        self.db.write(name, pa.table({"id": [3], "_rest": ['{"a":3,"pin":"secret"}']}))
+        self.db.rebuild_table(name, drop=["pin"])
+        self.db.views.resume(self.named("@.v"))
+        self.assertEqual(self.rows("@.v", "id", "_rest"), [(1, '{"a":1}'), (2, None), (3, '{"a":3}')])
+
     def test_history_outlasts_a_new_field_but_not_other_values(self) -> None:
         name = self.named("@.orders")
         self.db.write(name, pa.table({"item": [{"a": 9}, {"a": 10}], "n": [9, 10]}), buckets=1)

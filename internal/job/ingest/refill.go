@@ -13,6 +13,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/replay"
 	"github.com/tidemark-io/tidemark/internal/job/rebuild"
@@ -223,6 +225,13 @@ func (rf *Refills) HandOver(ctx context.Context, refill rebuild.Refill, staged *
 	c.Delete = append(c.Delete, jobrecord.Deletes(append(r.current.sourceKeys(), r.next.key())...)...)
 	c.Put = append(c.Put, jobrecord.Put(successor.key(), successor))
 	return nil
+}
+
+// WithoutExcluded implements [rebuild.Filler].
+func (*Refills) WithoutExcluded(refill rebuild.Refill, old arrowcast.Version) arrowcast.Version {
+	var settings refillSettings
+	_ = json.Unmarshal(refill.Settings, &settings) // HandOver has read them
+	return convert.WithoutExcluded(old, settings.Before, settings.After)
 }
 
 // errorRuns returns those under which the errors table may have rows of the definition.

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -28,6 +29,8 @@ type Filler interface {
 	// HandOver adds to a swap what makes the job go on in the staged table, and changes nothing else. For an ingestion, seen
 	// includes the old table.
 	HandOver(ctx context.Context, refill Refill, staged *tablecatalog.Table, seen SourceEnds, swap *tablecatalog.Change) error
+	// WithoutExcluded removes those of the old table's columns and fields that may have values which the refill is told to leave out.
+	WithoutExcluded(refill Refill, old arrowcast.Version) arrowcast.Version
 
 	// SaveProgress stores the progress of this node's jobs that fill a table whose writes are drained. A bucket's positions do not
 	// survive a swap, so that progress must be exact by then.
@@ -45,6 +48,9 @@ type NoHandOver struct{}
 func (NoHandOver) HandOver(context.Context, Refill, *tablecatalog.Table, SourceEnds, *tablecatalog.Change) error {
 	return nil
 }
+
+// WithoutExcluded removes nothing.
+func (NoHandOver) WithoutExcluded(_ Refill, old arrowcast.Version) arrowcast.Version { return old }
 
 // SaveProgress does nothing.
 func (NoHandOver) SaveProgress(context.Context, meta.TableID) {}

@@ -42,7 +42,7 @@ func (m *restMover) move(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
 	if m == nil || rows.Column(m.at).NullN() == int(rows.NumRows()) {
 		return rows, nil
 	}
-	rows = m.withPresentNames(rows)
+	rows = m.changes.ApplyToColumn(rows, m.at)
 	decoded, positions, err := m.decode(rows.Column(m.at).(*array.String))
 	if err != nil || len(positions) == 0 {
 		return rows, err
@@ -69,29 +69,6 @@ func (m *restMover) move(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
 	}
 	moved := array.NewRecordBatch(rows.Schema(), columns, base.NumRows())
 	return arrowcast.Take(arrowbatch.Concatenate(rows.Schema(), []arrow.RecordBatch{rows, moved}), chosen)
-}
-
-func (m *restMover) withPresentNames(rows arrow.RecordBatch) arrow.RecordBatch {
-	if len(m.changes) == 0 {
-		return rows
-	}
-	texts := rows.Column(m.at).(*array.String)
-	kept := array.NewStringBuilder(memory.DefaultAllocator)
-	for row := range texts.Len() {
-		if texts.IsNull(row) {
-			kept.AppendNull()
-			continue
-		}
-		text, hadDropped := m.changes.Apply([]byte(texts.Value(row)))
-		if hadDropped && string(text) == "{}" {
-			kept.AppendNull()
-		} else {
-			kept.Append(string(text))
-		}
-	}
-	columns := slices.Clone(rows.Columns())
-	columns[m.at] = kept.NewArray()
-	return array.NewRecordBatch(rows.Schema(), columns, rows.NumRows())
 }
 
 // decode returns a row for each text that is one JSON object, and the positions of those texts.

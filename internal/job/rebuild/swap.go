@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -240,7 +241,8 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, seale
 	predecessors := append(slices.Clone(old.Lifecycle.Predecessors), replaced)
 	predecessors = predecessors[max(len(predecessors)-maxPredecessors, 0):]
 	swap.Set(old, a.record.oldName(), tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: old.Name, StagedMs: old.Lifecycle.StagedMs})
-	swap.Set(staged, old.Name, tablecatalog.Lifecycle{Predecessors: predecessors, StagedMs: staged.Lifecycle.StagedMs, Edit: a.inheritedEdit(old, sealed)})
+	moved := a.o.Catalog.Moved(old, staged, a.keptFields(old), a.record.Shape.Rename)
+	swap.Set(staged, old.Name, tablecatalog.Lifecycle{Predecessors: predecessors, Moved: moved, StagedMs: staged.Lifecycle.StagedMs, Edit: a.inheritedEdit(old, sealed)})
 
 	done := a.record.edited(func(r *record) {
 		r.State = protocol.RebuildDone
@@ -253,4 +255,13 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, seale
 	addKeys(swap, done)
 	a.shortenEarlierCopy(old, swap)
 	return a.o.Commit(ctx, swap)
+}
+
+// keptFields leaves out what the rebuild drops or its job excludes, although the new table may have a column of that name.
+func (a *attempt) keptFields(old *tablecatalog.Table) arrowcast.Version {
+	kept := old.Newest().Keeping(func(f arrowcast.Field) bool { return !slices.Contains(a.record.Shape.Drop, f.Path[0]) })
+	if refill := a.record.Refill; refill != nil {
+		return a.service.fillers[refill.By].WithoutExcluded(*refill, kept)
+	}
+	return kept
 }

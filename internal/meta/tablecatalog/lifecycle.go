@@ -50,6 +50,8 @@ type Lifecycle struct {
 	Owner string `json:"owner,omitempty"`
 	// Predecessors are the latest tables that this one has replaced, directly or not. The oldest is first.
 	Predecessors []protocol.Predecessor `json:"predecessors,omitempty"`
+	// Moved has an entry for each of them that existed at the latest swap. Release 0.10.0 drops it.
+	Moved map[meta.TableID]MovedFields `json:"moved,omitempty"`
 	// StagedMs is when a rebuild created the table, in ms since 1970, and 0 before release 0.7.0. Copied rows keep earlier times. The consumers
 	// of a changelog must get all of them once more, so its retention and its topic treat no change as older than this.
 	StagedMs int64 `json:"staged_ms,omitempty"`
@@ -228,6 +230,10 @@ func (c *Catalog) TakeName(change *Change, t *Table, name string, predecessors [
 	lifecycle := t.Lifecycle
 	lifecycle.Renames++
 	lifecycle.Predecessors = predecessors
+	lifecycle.Moved = nil
+	if old, err := c.Table(name); err == nil && len(predecessors) > 0 {
+		lifecycle.Moved = c.Moved(old, t, old.Newest(), nil)
+	}
 	change.Set(t, name, lifecycle)
 	c.separateChangelog(change, t, name, lifecycle.Renames)
 	for _, owned := range c.ExpectOwned(change, t) {

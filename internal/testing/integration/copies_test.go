@@ -185,27 +185,62 @@ func TestCopies_TheChangesFromBeforeARebuildHaveOnlyThePresentColumns(t *testing
 		r.produce(0, `{"id":1,"a":"renamed","b":"dropped first","c":"dropped later"}`)
 		r.caughtUp()
 		r.must(nil, r.tables.DeleteIngestion(r.ctx, "i"))
-		first := func() string {
-			client, err := newKafkaClient(kgo.SeedBrokers(r.Addr()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"default.rows": {0: kgo.NewOffset().At(0)}}))
-			require.NoError(t, err)
-			defer client.Close()
-			fetches := client.PollRecords(r.ctx, 1)
-			require.NoError(t, fetches.Err())
-			require.Zero(t, fetches.Records()[0].Offset)
-			return string(fetches.Records()[0].Value)
-		}
 		r.reshape(protocol.Reshape{Rename: map[string]string{"a": "z"}, Drop: []string{"b"}})
-		require.Contains(t, first(), `"after":{"id":1,"a":"renamed","c":"dropped later"}`)
+		require.Contains(t, r.firstChange(), `"after":{"id":1,"a":"renamed","c":"dropped later"}`)
 		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"c"}}))
-		require.Contains(t, first(), `"after":{"id":1,"a":"renamed"}`)
+		require.Contains(t, r.firstChange(), `"after":{"id":1,"a":"renamed"}`)
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"z": "y"}, Add: columnsOf("b string, c string")}))
+		require.Contains(t, r.firstChange(), `"after":{"id":1,"a":"renamed"}`)
+		r.reshape(protocol.Reshape{Buckets: 2})
+		require.Contains(t, r.firstChange(), `"after":{"id":1,"a":"renamed"}`)
+		r.reshape(protocol.Reshape{Drop: []string{"y"}, Add: columnsOf("y string")})
+		require.Contains(t, r.firstChange(), `"after":{"id":1}`)
+	})
+}
+
+// firstChange returns the value at offset 0 of the changelog's topic.
+func (r *ingestRig) firstChange() string {
+	client, err := newKafkaClient(kgo.SeedBrokers(r.Addr()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"default.rows": {0: kgo.NewOffset().At(0)}}))
+	require.NoError(r.t, err)
+	defer client.Close()
+	fetches := client.PollRecords(r.ctx, 1)
+	require.NoError(r.t, fetches.Err())
+	require.Zero(r.t, fetches.Records()[0].Offset)
+	return string(fetches.Records()[0].Value)
+}
+
+// readOrError returns the rows, or the error.
+func (r *ingestRig) readOrError(table string, options tableclient.ReadOptions) string {
+	reader, err := r.tables.Read(r.ctx, table, options)
+	require.NoError(r.t, err)
+	defer func() { _ = reader.Close() }()
+	var text bytes.Buffer
+	for reader.Next() {
+		require.NoError(r.t, array.RecordToJSON(reader.RecordBatch(), &text))
+	}
+	return fmt.Sprint(text.String(), reader.Err())
+}
+
+func TestCopies_ARebuildThatExcludesAFieldHidesItInTheOldTable(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}, Buckets: 1}})
+		r.produce(0, `{"id":1,"name":"Ana","password":"marker","home":{"city":"Oslo","door":"marker"},"text":"{\"pin\":\"marker\"}"}`, `{"id":2,"password":{"a":"marker"}}`)
+		r.caughtUp()
+		old := r.rebuild(protocol.RebuildIngestion{}, `{"exclude": ["password", "home.door", "text.pin"]}`, protocol.RebuildDone).OldTable
+		require.Contains(t, r.firstChange(), `"after":{"id":1,"name":"Ana","home":{"city":"Oslo"}}`)
+		require.Contains(t, r.readOrError(old, tableclient.ReadOptions{Columns: []string{"name"}}), "Ana")
+		for _, column := range []string{"password", "home", "text", "_rest"} {
+			require.Contains(t, r.readOrError(old, tableclient.ReadOptions{Columns: []string{column}}), "values that were dropped")
+		}
 	})
 }
 
 func TestCopies_ADropLeavesNoValueInTheRestTheErrorsTableOrAnOldTable(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
-		r.create(protocol.IngestionSpec{Schema: columnsOf("id int64, salary int64, other int64"), Options: protocol.Options{PrimaryKey: []string{"id"}, Buckets: 1}})
-		r.produce(0, `{"id":1,"salary":7}`, `{"id":2,"salary":"marker"}`, `{"id":"odd","salary":"marker"}`)
+		r.create(protocol.IngestionSpec{Schema: columnsOf("id int64, salary int64, other int64, n int64"), Options: protocol.Options{PrimaryKey: []string{"id"}, Buckets: 1}})
+		r.produce(0, `{"id":1,"salary":7}`, `{"id":2,"salary":"marker","n":"kept"}`, `{"id":"odd","salary":"marker"}`)
 		r.caughtUp()
 		drop := func(column string) error {
 			_, err := r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{column}})
@@ -220,20 +255,14 @@ func TestCopies_ADropLeavesNoValueInTheRestTheErrorsTableOrAnOldTable(t *testing
 
 		old := r.awaitRebuild(r.startTableRebuild(protocol.Reshape{Drop: []string{"salary"}}), protocol.RebuildDone).OldTable
 		read := func(table string, columns ...string) string {
-			reader, err := r.tables.Read(r.ctx, table, tableclient.ReadOptions{Columns: columns})
-			require.NoError(t, err)
-			defer func() { _ = reader.Close() }()
-			var text bytes.Buffer
-			for reader.Next() {
-				require.NoError(t, array.RecordToJSON(reader.RecordBatch(), &text))
-			}
-			return fmt.Sprint(text.String(), reader.Err())
+			return r.readOrError(table, tableclient.ReadOptions{Columns: columns})
 		}
 		require.NotContains(t, read("rows"), "marker")
 		require.Contains(t, read(old, "id"), `{"id":2}`)
-		for _, column := range []string{"salary", "_rest"} {
-			require.Contains(t, read(old, column), "values that were dropped")
-		}
+		require.Contains(t, read(old, "salary"), "values that were dropped")
+		require.Contains(t, read(old, "_rest"), `{"_rest":"{\"n\":\"kept\"}"}`)
+		require.NotContains(t, read(old, "_rest"), "marker")
+		require.Contains(t, r.readOrError(old, tableclient.ReadOptions{Columns: []string{"id"}, Filter: "_rest is not null"}), "values that were dropped")
 		_, err = r.tables.Lookup(r.ctx, old, (&tableFixture{t: t}).rows("id int64", "[1]"))
 		require.ErrorContains(t, err, "values that were dropped")
 		client, err := newKafkaClient(kgo.SeedBrokers(r.Addr()))
@@ -242,6 +271,7 @@ func TestCopies_ADropLeavesNoValueInTheRestTheErrorsTableOrAnOldTable(t *testing
 		require.NotContains(t, consumeAll(r.ctx, client, "default.rows"), "marker")
 
 		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Add: columnsOf("salary int64")}))
-		require.Contains(t, read(old, "salary"), `{"salary":7}`, "so that a mistake can be undone")
+		require.Contains(t, read(old, "salary"), "values that were dropped", "a new column has none of its values")
+		require.NotContains(t, r.firstChange(), "salary")
 	})
 }

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 	"github.com/tidemark-io/tidemark/internal/format/table/softdelete"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -103,6 +106,37 @@ func (r *reshaping) addCopy(copied copiedField) {
 	belowColumn, _ := r.excluded.field(copied.name)
 	copied.excluded = slices.Concat(belowOriginal, belowColumn)
 	r.copies = append(r.copies, copied)
+}
+
+// WithoutExcluded removes from a table's columns and fields those that may have values which new settings exclude. Both settings
+// pass [CheckSpec].
+func WithoutExcluded(columns arrowcast.Version, before, after protocol.IngestionSpec) arrowcast.Version {
+	if len(after.Exclude) == 0 {
+		return columns
+	}
+	r, _ := parseReshaping(after)
+	// A path with ** may be in any text, so that it would remove all of them at each rebuild.
+	after.Exclude = slices.DeleteFunc(slices.Clone(after.Exclude), func(path string) bool {
+		return strings.HasPrefix(path, anyDepth.name) && slices.Contains(before.Exclude, path)
+	})
+	inValues, _ := parseReshaping(after)
+	return columns.Keeping(func(f arrowcast.Field) bool {
+		if slices.Contains(after.KeyColumns, f.Path[0]) || slices.Contains(addedColumns(after), f.Path[0]) {
+			return true
+		}
+		_, isExcluded := r.exclusionsAt(f.Path)
+		within, _ := inValues.exclusionsAt(f.Path)
+		hidesFields := f.Type.ID() == arrow.STRING || f.Type.ID() == arrow.MAP
+		return !isExcluded && f.Path[0] != decode.RestColumn && (!hidesFields || len(within) == 0)
+	})
+}
+
+// exclusionsAt is [exclusions.at] for a path in the table.
+func (r *reshaping) exclusionsAt(path []string) (within exclusions, excluded bool) {
+	if copied := r.copyNamed(path[0]); copied != nil {
+		return copied.excluded.at(path[1:])
+	}
+	return r.excluded.at(path)
 }
 
 // copyNamed returns nil if no column of that name is a copy.

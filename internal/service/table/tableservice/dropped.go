@@ -36,7 +36,7 @@ func (s *Access) checkRemaining(t *tablecatalog.Table, read arrowcast.Version) e
 	if _, isReplaced := routing.RenamesSince(present.Lifecycle.Predecessors, uint64(t.ID)); !isReplaced { // a capture has set it aside
 		return nil
 	}
-	remaining := t.Remaining(present, decode.RestColumn)
+	remaining := t.Remaining(present)
 	var lost []string
 	for i, f := range read.Schema.Fields() {
 		if !remaining.Has(read.At([]int{i})) {
@@ -46,8 +46,31 @@ func (s *Access) checkRemaining(t *tablecatalog.Table, read arrowcast.Version) e
 	if len(lost) == 0 {
 		return nil
 	}
-	return Errorf(Precondition, "table %q was replaced, and its columns %.300q have values that were dropped from %q; read its other columns, "+
-		"or add the dropped ones to that table again", t.Name, lost, present.Name)
+	return Errorf(Precondition, "table %q was replaced, and its columns %.300q have values that were dropped from %q; read its other columns",
+		t.Name, lost, present.Name)
+}
+
+// droppedFromRest returns how the column _rest of a rebuild's old table can be read although that rebuild has dropped other columns,
+// as a view must that is behind. It returns nil if that is not needed, or if more may have been lost since.
+func (s *Access) droppedFromRest(t *tablecatalog.Table) RestChanges {
+	if t == nil || t.Lifecycle.Phase != tablecatalog.Retired {
+		return nil
+	}
+	present, err := s.catalog.Table(t.Lifecycle.Owner)
+	if err != nil || len(present.Lifecycle.Predecessors) == 0 || present.HasDropped() {
+		return nil
+	}
+	latest := present.Lifecycle.Predecessors[len(present.Lifecycle.Predecessors)-1]
+	remaining, version := t.RemainingWithRest(present), t.Newest()
+	hasWholeColumns := remaining.Has(version.At(version.Shared(remaining)))
+	if latest.ID != uint64(t.ID) || latest.Source == 0 || !hasWholeColumns || !remaining.Schema.HasField(decode.RestColumn) {
+		return nil
+	}
+	dropped := slices.DeleteFunc(arrowcast.Names(version.Schema), remaining.Schema.HasField)
+	if len(dropped) == 0 {
+		return nil
+	}
+	return RestChangesOf(t, protocol.Reshape{Drop: dropped})
 }
 
 var errFound = errors.New("found")

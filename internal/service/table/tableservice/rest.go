@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
@@ -207,6 +209,33 @@ func (c RestChanges) Apply(text []byte) (_ []byte, hadDropped bool) {
 		brackets = []byte("{}")
 	}
 	return slices.Concat(brackets[:1], bytes.Join(kept, []byte(",")), brackets[1:]), hadDropped
+}
+
+// ApplyToColumn is [RestChanges.Apply] for the column of text at a position. A value that had only dropped members becomes null.
+func (c RestChanges) ApplyToColumn(rows arrow.RecordBatch, at int) arrow.RecordBatch {
+	if len(c) == 0 {
+		return rows
+	}
+	texts, isText := rows.Column(at).(*array.String)
+	if !isText { // a user's column of that name
+		return rows
+	}
+	kept := array.NewStringBuilder(memory.DefaultAllocator)
+	for row := range texts.Len() {
+		if texts.IsNull(row) {
+			kept.AppendNull()
+			continue
+		}
+		text, hadDropped := c.Apply([]byte(texts.Value(row)))
+		if hadDropped && string(text) == "{}" {
+			kept.AppendNull()
+		} else {
+			kept.Append(string(text))
+		}
+	}
+	columns := slices.Clone(rows.Columns())
+	columns[at] = kept.NewArray()
+	return array.NewRecordBatch(rows.Schema(), columns, rows.NumRows())
 }
 
 // jsonMember is one of an object, or an item of an array.

@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
+	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -25,6 +26,9 @@ type scanColumns struct {
 	compiled               *compiledFilter   // which has filter
 	// placeColumns names the partition and the offset of a topic's records.
 	placeColumns []string
+	// restChanges, unless nil, are applied to the column of sent at restAt.
+	restChanges RestChanges
+	restAt      int
 	// mustDecode means that the ticket needs the values, so that no batch can be sent as it is stored.
 	mustDecode  bool
 	projections map[int16]projection // by schema version
@@ -62,7 +66,15 @@ func (s *Scans) selectColumns(ctx context.Context, t flightrpc.Scan, table *tabl
 	if t.WithDropped {
 		return c, onCluster(ctx, "")
 	}
-	return c, s.access.checkRemaining(table, c.selected)
+	checked := c.selected
+	if at := c.sent.Schema.FieldIndices(decode.RestColumn); len(at) > 0 && !c.tested.Schema.HasField(decode.RestColumn) {
+		c.restAt, c.restChanges = at[0], s.access.droppedFromRest(table)
+	}
+	if c.restChanges != nil {
+		c.mustDecode = true
+		checked = checked.Keeping(func(f arrowcast.Field) bool { return f.Path[0] != decode.RestColumn })
+	}
+	return c, s.access.checkRemaining(table, checked)
 }
 
 func (s *Scans) scannedVersion(ctx context.Context, t flightrpc.Scan, table *tablecatalog.Table) (arrowcast.Version, error) {

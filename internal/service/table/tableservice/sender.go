@@ -113,7 +113,7 @@ func (s *sender) streamColumns(rows arrow.RecordBatch) arrow.RecordBatch {
 	if s.ticket.Changes {
 		columns = append(slices.Clip(columns), all[len(all)-1])
 	}
-	return array.NewRecordBatch(s.columns.schema, columns, rows.NumRows())
+	return s.columns.restChanges.ApplyToColumn(array.NewRecordBatch(s.columns.schema, columns, rows.NumRows()), s.columns.restAt)
 }
 
 // match returns the rows that pass the filter, up to the limit. If there are more, it moves the last offset back.

@@ -12,7 +12,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
-	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
@@ -46,7 +45,7 @@ func describeChangelog(tables *tablecatalog.Catalog, id meta.TableID, schemaID i
 func describeReplaced(old, present *tablecatalog.Table) *changelogSchema {
 	s := newChangelogSchema(old, old.Newest())
 	s.table = present.Name
-	s.show(old.Newest(), old.Remaining(present, decode.RestColumn))
+	s.show(old.Newest(), old.Remaining(present))
 	return s
 }
 
