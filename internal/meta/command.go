@@ -62,6 +62,7 @@ const (
 	numRegisterCoordinator = 43
 	numDropEmptyPartition  = 44
 	numChangeTables        = 45
+	numChangeTablesV2      = 49
 	numCreateTopic         = 50
 	numDeleteTopic         = 51
 	numCreatePartitions    = 52
@@ -186,8 +187,8 @@ func decodeTableCommand(r *reader, number uint8) Command {
 		return DropPartition{Table: TableID(r.u64()), Partition: PartitionID(r.u64())}
 	case numDropEmptyPartition:
 		return DropEmptyPartition{Table: TableID(r.u64()), Partition: PartitionID(r.u64()), Appended: r.i64()}
-	case numChangeTables:
-		return decodeChangeTables(r)
+	case numChangeTables, numChangeTablesV2:
+		return decodeChangeTables(r, number == numChangeTablesV2)
 	case numAddBuckets:
 		return AddBuckets{Table: TableID(r.u64()), Expected: r.u32(), Count: r.u32()}
 	case numLeadBucket:

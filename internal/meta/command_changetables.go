@@ -14,6 +14,8 @@ type ChangeTables struct {
 	Create []CreateTable
 	Delete []DeleteKv
 	Put    []PutKv
+	// Move may be nil.
+	Move *MovePartitions
 }
 
 // ExpectedKey is the version that a key must be at, where 0 means that it must be absent.
@@ -41,8 +43,13 @@ type TableName struct {
 	Name string
 }
 
-// Type returns 45.
-func (ChangeTables) Type() uint8 { return numChangeTables }
+// Type returns 45, or 49 with a move.
+func (c ChangeTables) Type() uint8 {
+	if c.Move != nil {
+		return numChangeTablesV2
+	}
+	return numChangeTables
+}
 
 func (c ChangeTables) encode(w *writer) {
 	w.count(len(c.ExpectKeys))
@@ -66,6 +73,9 @@ func (c ChangeTables) encode(w *writer) {
 	encodeEach(w, c.Create)
 	encodeEach(w, c.Delete)
 	encodeEach(w, c.Put)
+	if c.Move != nil {
+		c.Move.encode(w)
+	}
 }
 
 func encodeEach[C Command](w *writer, commands []C) {
@@ -76,7 +86,7 @@ func encodeEach[C Command](w *writer, commands []C) {
 }
 
 // decodeChangeTables gives each count the least size of an item in bytes.
-func decodeChangeTables(r *reader) Command {
+func decodeChangeTables(r *reader, hasMove bool) Command {
 	var c ChangeTables
 	for range r.count(12) {
 		c.ExpectKeys = append(c.ExpectKeys, ExpectedKey{Key: r.str(), Version: r.u64()})
@@ -98,6 +108,9 @@ func decodeChangeTables(r *reader) Command {
 	}
 	for range r.count(8) {
 		c.Put = append(c.Put, PutKv{Key: r.str(), Value: r.blob()})
+	}
+	if hasMove {
+		c.Move = decodeMovePartitions(r)
 	}
 	return c
 }
@@ -122,6 +135,9 @@ func (c ChangeTables) apply(t *transition) Result {
 		return r
 	}
 	if r := applyEach(trial, c.Put); r.Code != OK {
+		return r
+	}
+	if r := c.Move.apply(trial); r.Code != OK {
 		return r
 	}
 	t.next = trial.next

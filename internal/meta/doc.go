@@ -53,6 +53,7 @@
 //	 30 -  45   CreateTable 30, DropTable 31, AddSchema 32, CreatePartition 33, DropPartition 34, AddBuckets 35,
 //	            LeadBucket 38, RegisterCoordinator 43, DropEmptyPartition 44, ChangeTables 45
 //	 46 -  48   consumer group offsets
+//	 49         ChangeTables with MovePartitions
 //	 50 -  59   topics: CreateTopic 50, DeleteTopic 51, CreatePartitions 52, AdoptTopic 53, MoveTopic 54
 //	 60 -  69   configs: SetTopicConfigs 60
 //	 70 -  79   leader epochs: RaiseLeaderEpochs 70, RaiseLeaderEpochsTo 71

@@ -91,6 +91,7 @@ type Entry struct {
 // DropEmptyPartition 44  table u64, partition u64, appended i64
 // ChangeTables 45   list of (key str, version u64), list of (table u64, name str, schema i16, buckets i32), list of DropTable,
 //                   list of (table u64, name str), list of CreateTable, list of DeleteKv, list of PutKv; those without a type
+// ChangeTables 49   the same, then from u64, to u64, list of partition i64
 
 // Encode returns the entry's bytes. It fails if a string is not UTF-8 or the number of commands is out of range.
 func (e Entry) Encode() ([]byte, error) {

@@ -127,6 +127,8 @@ func levelOf(c Command) Level {
 		return LevelRebuild
 	case numRewindClock:
 		return LevelRelease090
+	case numChangeTablesV2:
+		return LevelRelease0110
 	}
 	return LevelTopics
 }

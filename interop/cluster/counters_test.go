@@ -36,7 +36,8 @@ const (
 // changedNothing matches the errors which promise that their statement had no effect.
 var changedNothing = regexp.MustCompile(`No row (of this statement )?was|Rows stored before that: 0`)
 
-// counterLedger is what the clients were told. The table counters has a primary key, and tally is a log with one counter.
+// counterLedger is what the clients were told. The table counters has a primary key, and tally is a log with one counter
+// in its partition 0.
 type counterLedger struct {
 	// The clients that read the same value of nextKeys compete for the same keys.
 	nextKeys atomic.Int64
@@ -73,7 +74,7 @@ func (c *counterClient) run(ctx context.Context) {
 		id := c.random.IntN(counterCount)
 		switch kind := c.random.IntN(5); {
 		case c.id == counterClients:
-			c.add("log", "update tally set n = n + 1 returning n", "tally")
+			c.add("log", "update tally set n = n + 1 where part = 0 returning n", "tally")
 		case kind == 0:
 			c.add("one", fmt.Sprintf("update counters set n = n + 1 where id = %d returning n", id), fmt.Sprint(id))
 		case kind == 1:
@@ -185,6 +186,21 @@ func (l *counterLedger) writeOverFlight(ctx context.Context, f *fixture, client 
 	return sums, errors.Join(err, writer.Close())
 }
 
+// appendOverFlight writes rising numbers to the partitions of tally that the statements move, and returns them.
+func appendOverFlight(ctx context.Context, f *fixture, client *tableclient.Client) (numbers []int64, _ error) {
+	writer, err := client.NewWriter(f.ctx, "tally", tableclient.WriterOptions{RetryTimeout: 5 * time.Minute})
+	if err != nil {
+		return nil, err
+	}
+	for n := int64(0); err == nil && ctx.Err() == nil; n++ {
+		numbers = append(numbers, n)
+		row := arrowtest.Rows(f.t, arrowtest.Schema("part int64, n int64"), fmt.Sprintf("[%d,%d]", 1+n%3, n))
+		err = errors.Join(writer.Write(row), writer.Flush())
+		time.Sleep(counterPace)
+	}
+	return numbers, errors.Join(err, writer.Close())
+}
+
 // awaitSteps returns once each kind of write has succeeded a few more times.
 func (l *counterLedger) awaitSteps(f *fixture) {
 	steps := func() map[string]int {
@@ -230,7 +246,8 @@ func TestCountersAndUniqueKeysFitTheAcknowledgedStatementsUnderKillsWritersAndRe
 	f.tables(f.Nodes, "table", "create", "counters", "--schema=id int64, n int64, writes int64", "--primary-key=id", "--aggregate=writes=sum", "--buckets=4")
 	f.tables(f.Nodes, "table", "create", "winners", "--schema=id int64, client int64", "--primary-key=id", "--buckets=4")
 	f.tables(f.Nodes, "sql", fmt.Sprintf("insert into counters select range, 0, 0 from range(%d)", counterCount))
-	f.tables(f.Nodes, "sql", "create table tally as select 0::bigint as n")
+	f.tables(f.Nodes, "table", "create", "tally", "--schema=part int64, n int64", "--partition-by=part")
+	f.tables(f.Nodes, "sql", "insert into tally values (0, 0)")
 
 	l := &counterLedger{
 		added: map[string]int64{}, maybeAdded: map[string]int64{}, returned: map[string][]int64{},
@@ -248,6 +265,12 @@ func TestCountersAndUniqueKeysFitTheAcknowledgedStatementsUnderKillsWritersAndRe
 	load.Go(func() {
 		var err error
 		writes, err = l.writeOverFlight(ctx, f, client)
+		assert.NoError(t, err)
+	})
+	var appended []int64
+	load.Go(func() {
+		var err error
+		appended, err = appendOverFlight(ctx, f, client)
 		assert.NoError(t, err)
 	})
 
@@ -281,9 +304,17 @@ func TestCountersAndUniqueKeysFitTheAcknowledgedStatementsUnderKillsWritersAndRe
 		l.checkCounter(t, fmt.Sprint(row.ID), row.N)
 		require.Equal(t, writes[row.ID], row.Writes, "the writes over Flight to counter %d", row.ID)
 	}
-	tally := readRows[struct{ N int64 }](f, "tally")
+	var tally, moved []int64
+	for _, row := range readRows[struct{ Part, N int64 }](f, "tally") {
+		if row.Part == 0 {
+			tally = append(tally, row.N)
+		} else {
+			moved = append(moved, row.N)
+		}
+	}
 	require.Len(t, tally, 1)
-	l.checkCounter(t, "tally", tally[0].N)
+	l.checkCounter(t, "tally", tally[0])
+	require.ElementsMatch(t, appended, moved)
 	stored := map[int64]int64{}
 	for _, row := range readRows[struct{ ID, Client int64 }](f, "winners") {
 		stored[row.ID] = row.Client

@@ -7,6 +7,7 @@ import os
 import random
 import sys
 import unittest
+import urllib.request
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -241,6 +242,32 @@ class Changes(TwoServers):
 
     def test_generated_statements_on_a_log(self) -> None:
         self.compare_generated("", buckets=2, bucket_key="id")
+
+    def test_generated_statements_on_a_partitioned_log(self) -> None:
+        self.compare_generated("", partition_by="id")
+
+    def test_a_statement_reads_and_writes_only_the_partitions_of_its_rows(self) -> None:
+        def counted() -> list[float]:
+            with urllib.request.urlopen(f"http://{self.server.http}/metrics", timeout=60) as response:
+                values = dict(line.rsplit(" ", 1) for line in response.read().decode().splitlines() if line.startswith("tidemark_tablet"))
+            return [float(values[f"tidemark_tablet_{name}_bytes_total"]) for name in ("read", "appended")]
+
+        self.create("", partition_by="id")
+        self.both("insert into t select i % 40, i, 1, md5(i::text) from generate_series(1, 40000) g(i)")
+        self.both("create table s as select 5 as id, 45::bigint as n")
+        whole = self.db.table("t").to_arrow().nbytes
+        for statement in [
+            "delete from t where id = 3 and n = 43",
+            "update t set note = 'x' where id between 4 and 4 and n < 100",
+            "merge into t using s on t.id = 5 and t.n = s.n when matched then update set note = 'y'",
+            "delete from t using s where t.id = 5 and t.n = s.n",
+        ]:
+            before = counted()
+            self.both(statement)
+            for was, now in zip(before, counted()):
+                self.assertLess(0, now - was, statement)
+                self.assertLess(now - was, whole / 8, statement)
+        self.both("select * from t")
 
     def test_values_of_every_type_stay_as_they_are_beside_an_update(self) -> None:
         r = random.Random(SEED)

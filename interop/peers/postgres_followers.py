@@ -44,9 +44,9 @@ class Followers(TwoServers):
                 rows[key] = event["after"]
         self.assertCountEqual([(row["id"], row["n"], row["note"]) for row in rows.values()], self.rows_of_postgres("select id, n, note from t"))
 
-    def follow(self, key: str, **options: Any) -> None:
+    def follow(self, key: str, lake: bool = True, **options: Any) -> None:
         generator = Generator(random.Random(SEED), bool(key))
-        self.create(key, lake=True, **options)
+        self.create(key, lake=lake, **options)
         self.create_source()
         self.both("insert into t select * from s where id <> 7")
         for name, query in VIEWS.items():
@@ -58,7 +58,8 @@ class Followers(TwoServers):
             for _ in range(STATEMENTS - 3):
                 self.both(generator.statement())
             self.check_views()
-            self.check_lake()
+            if lake:
+                self.check_lake()
             if key:
                 self.check_changelog()
 
@@ -70,6 +71,12 @@ class Followers(TwoServers):
 
     def test_followers_of_a_log(self) -> None:
         self.follow("", buckets=2, bucket_key="id")
+
+    def test_followers_of_a_partitioned_log(self) -> None:
+        self.follow("", lake=False, partition_by="id")
+
+    def test_followers_of_a_partitioned_log_with_a_lake(self) -> None:
+        self.follow("", partition_by="id")
 
 
 if __name__ == "__main__":

@@ -242,7 +242,7 @@ func (t *Tablet) record(b arrowbatch.Batch) error {
 }
 
 func (t *Tablet) remember(h arrowbatch.Header) {
-	if id := producerOf(h.WriterID); h.WriterID >= 0 {
+	if id := producerOf(h.WriterID); h.WriterID >= 0 && h.BaseOffset >= t.o.InheritedEnd {
 		t.writers[id] = t.extend(t.writers[id], h)
 	}
 }

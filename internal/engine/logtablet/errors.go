@@ -28,6 +28,8 @@ var (
 	ErrBeforeCeiling = errors.New("batch is due before a record that is already scheduled")
 	// ErrSealed refuses a new batch while Options.Sealed says so. A retry of a stored batch is still acknowledged.
 	ErrSealed = errors.New("the bucket is sealed")
+	// ErrMovedAndDropped fails a read of a [Moved] log whose other stream was deleted.
+	ErrMovedAndDropped = errors.New("this partition of an old table was passed on to a later table, and has been dropped there")
 	// ErrDataLoss means that stored data is corrupt.
 	ErrDataLoss = errors.New("stored data is corrupt")
 )

@@ -2,6 +2,7 @@ package logtablet
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
@@ -49,6 +50,9 @@ func (t *Tablet) Trim(ctx context.Context, offset int64) error {
 	}
 	if offset > hw {
 		return OutOfRange(offset, start, hw)
+	}
+	if t.IsMoved() {
+		return fmt.Errorf("%w: this partition of an old table was passed on to a later table; trim it there", ErrInvalid)
 	}
 	t.mu.Lock()
 	covered := t.saved.Offset >= offset

@@ -129,7 +129,9 @@ func (t *Tablet) loadSnapshot(ctx context.Context) error {
 		for _, b := range saved.Batches {
 			w.batches = append(w.batches, entry{sequence: int32(b[0]), base: b[1], delta: int32(b[2]), timestamp: b[3]})
 		}
-		t.writers[producerOf(w.id)] = w
+		if len(w.batches) > 0 && w.newest().base >= t.o.InheritedEnd {
+			t.writers[producerOf(w.id)] = w
+		}
 	}
 	if s.Kafka != nil {
 		if err := t.loadKafka(ctx, s.Kafka); err != nil {

@@ -54,6 +54,10 @@ type Options struct {
 	SourceExists func(id uint64) bool
 	// Sealed reports whether new batches are refused. It may be nil, and is called under the tablet's lock.
 	Sealed func() bool
+	// InheritedEnd is the offset below which the batches were appended to another bucket. Their writers begin anew in this one.
+	InheritedEnd int64
+	// Moved is nil unless the log's batches are in another stream.
+	Moved *Moved
 	// Counters may be nil, or shared between tablets.
 	Counters *Counters
 }
@@ -68,7 +72,7 @@ type Counters struct {
 type Tablet struct {
 	o        Options
 	stream   *stream.Stream
-	records  Records // the stream, unless the tablet is from [Follow]
+	records  Records // the stream, unless the tablet is from [Follow] or is moved
 	verified verified
 
 	mu           sync.Mutex
@@ -122,6 +126,9 @@ func Open(ctx context.Context, o Options) (*Tablet, error) {
 func newTablet(o Options, s *stream.Stream) *Tablet {
 	t := &Tablet{
 		o: o, stream: s, records: s, writers: map[int64]window{}, sources: sources{}, sizes: sizes{{s.Start(), 0}}, saving: semaphore.NewWeighted(1),
+	}
+	if o.Moved != nil {
+		t.records = movedRecords{Stream: s, engine: o.Engine, moved: o.Moved}
 	}
 	t.oldest.offset = -1
 	return t

@@ -11,7 +11,12 @@ import (
 // The caller must not append to it, trim it or close it, and must not use it for a stream on which [Stream.Replace] removes records.
 //
 // The error matches [catalog.ErrStreamNotExist] or [catalog.ErrStreamNotClosed], or is the engine's.
-func (e *Engine) ReadClosed(id catalog.StreamID) (*Stream, error) {
+func (e *Engine) ReadClosed(id catalog.StreamID) (*Stream, error) { return e.readOnly(id, false) }
+
+// ReadCommitted is [Engine.ReadClosed] for a stream that may be open. It lacks the records that are only in a write-ahead log.
+func (e *Engine) ReadCommitted(id catalog.StreamID) (*Stream, error) { return e.readOnly(id, true) }
+
+func (e *Engine) readOnly(id catalog.StreamID, mayBeOpen bool) (*Stream, error) {
 	if err := e.usable(); err != nil {
 		return nil, err
 	}
@@ -19,7 +24,7 @@ func (e *Engine) ReadClosed(id catalog.StreamID) (*Stream, error) {
 	switch {
 	case !exists:
 		return nil, fmt.Errorf("%w: %d", catalog.ErrStreamNotExist, id)
-	case row.Opened:
+	case row.Opened && !mayBeOpen:
 		return nil, fmt.Errorf("%w: %d", catalog.ErrStreamNotClosed, id)
 	}
 	s := newStream(e, row)

@@ -42,6 +42,8 @@ type attempt struct {
 	loader      loader
 	total       atomic.Int64
 	waiting     atomic.Pointer[string]
+	// copied has the keys of the partitions that are copied, if the swap moves the others.
+	copied map[string]bool
 	// leftOut is set by the loader's finish.
 	leftOut int64
 	// copiedMs is when the latest pass of a copy began, in ms since 1970. It has all earlier changes.
@@ -107,6 +109,9 @@ func (a *attempt) run(ctx context.Context) (err error) {
 	}
 	isCurrent, err := a.follow(ctx)
 	if err != nil || !isCurrent {
+		return err
+	}
+	if a.copied, err = a.findCopied(ctx); err != nil {
 		return err
 	}
 	if a.record.Refill != nil {

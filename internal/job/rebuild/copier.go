@@ -108,6 +108,9 @@ func (c *copier) pass(ctx context.Context, ends map[bucket]int64, saves bool) er
 	}
 	var behind []*bucketCopy
 	for b, end := range ends {
+		if c.attempt.isMoved(b.partition) {
+			continue
+		}
 		copying, err := c.bucketCopy(b)
 		if err != nil {
 			return err
@@ -264,7 +267,12 @@ func (a *attempt) offsetsAt(ctx context.Context, ms int64) (map[bucket]int64, er
 	if err := a.o.CatchUp(ctx); err != nil { // which finds every partition with an older row
 		return nil, err
 	}
-	return a.offsetsOf(ctx, a.old.ID, func(ctx context.Context, id meta.BucketID) (int64, error) { return a.offsetAt(ctx, id, ms) })
+	return a.offsetsOf(ctx, a.old.ID, func(ctx context.Context, id meta.BucketID) (int64, error) {
+		if p, isKnown := a.old.Partition(id.Partition); isKnown && a.isMoved(p.Key) { // the search would read its batches
+			return a.o.Tables.Buckets.HighWatermark(ctx, id)
+		}
+		return a.offsetAt(ctx, id, ms)
+	})
 }
 
 // offsetAt returns the first offset of a bucket that is not older than a time in ms since 1970, or its end.

@@ -104,9 +104,10 @@ func (s *Service) isGone(ctx context.Context, b bucket, err error) bool {
 }
 
 // scanSources reads the batches that a bucket's log still has in a range of offsets, with their sources and few columns. end may be nil.
+// It leaves out those that a swap has moved to the table: like copies, they were observed then.
 func (s *Service) scanSources(ctx context.Context, t *tablecatalog.Table, b bucket, from int64, end *int64, visit visitor) error {
 	start, err := s.o.Tables.Buckets.LogStart(ctx, b.id)
-	from = max(from, start)
+	from = max(from, start, s.o.Meta.View().InheritedEnd(b.id))
 	if err == nil && (end == nil || from < *end) {
 		ticket := b.ticket(t)
 		ticket.Selection = flightrpc.Selection{Offset: &from, To: end, Columns: t.Options.PrimaryKey}

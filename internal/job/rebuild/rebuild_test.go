@@ -429,7 +429,7 @@ func TestNoOtherNameShowsRowsToThoseWhoMayNotReadTheTable(t *testing.T) {
 		isDenied(nil, r.tables.Scans.Scan(noReader, flightrpc.Scan{Op: flightrpc.OpScan, Bucket: protocol.Bucket{Table: 1}}, nil))
 		isDenied(r.tables.DDL.RenameTable(noReader, flightrpc.RenameTable{Named: tableT, To: "mine"}))
 		isDenied(r.service.DrainWrites(noReader, flightrpc.OnTableID{Table: 1}))
-		isDenied(r.tables.Buckets.SealBucket(noReader, flightrpc.OnBucket{Bucket: protocol.Bucket{Table: 1}}))
+		isDenied(r.tables.Buckets.SealBucket(noReader, flightrpc.SealBucket{OnBucket: flightrpc.OnBucket{Bucket: protocol.Bucket{Table: 1}}}))
 
 		_, err = r.tables.DDL.RenameTable(r.ctx, flightrpc.RenameTable{Named: tableT, To: "u"})
 		require.NoError(t, err)

@@ -39,6 +39,8 @@ type rig struct {
 	hooks   *hooks
 	stop    func()
 	// These configure the next service.
+	meta        *meta.Log
+	catalog     *tablecatalog.Catalog
 	memoryBytes int64
 	sortDir     string
 }
@@ -95,27 +97,34 @@ func (r *rig) holdBack() (release func()) {
 }
 
 func run(t *testing.T, columns string, options protocol.Options, test func(*testing.T, *rig)) {
-	synctest.Test(t, func(t *testing.T) {
-		n := hosttest.Start(t, meta.NewestLevel)
-		r := &rig{t: t, ctx: t.Context(), node: n, hooks: &hooks{tables: n.Catalog}}
-		r.tables = tableservice.New(tableservice.Options{
-			NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
-			Address: func(int32) string { return "" },
-		})
-		t.Cleanup(r.tables.Close)
-		r.startService()
-		t.Cleanup(func() { r.stop() })
-		_, err := n.Catalog.Create(r.ctx, "t", arrowtest.Schema(columns), options)
-		require.NoError(t, err)
-		test(t, r)
+	synctest.Test(t, func(t *testing.T) { test(t, newRig(t, hosttest.Start(t, meta.NewestLevel), columns, options)) })
+}
+
+func newRig(t *testing.T, n *hosttest.Node, columns string, options protocol.Options) *rig {
+	r := &rig{t: t, ctx: t.Context(), node: n, meta: n.Meta, catalog: n.Catalog, hooks: &hooks{tables: n.Catalog}}
+	r.connectTables()
+	r.startService()
+	t.Cleanup(func() { r.stop() })
+	_, err := n.Catalog.Create(r.ctx, "t", arrowtest.Schema(columns), options)
+	require.NoError(t, err)
+	return r
+}
+
+// connectTables must be repeated after a restart of the node.
+func (r *rig) connectTables() {
+	n := r.node
+	r.tables = tableservice.New(tableservice.Options{
+		NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
+		Address: func(int32) string { return "" },
 	})
+	r.t.Cleanup(r.tables.Close)
 }
 
 func (r *rig) startService() {
 	// So little memory makes a chunk of each batch, and takes several passes to find merges.
 	s := New(Options{
 		Env: tablejob.Env{
-			NodeID: hosttest.NodeID, Meta: r.node.Meta, Catalog: r.node.Catalog, Tables: r.tables, Now: r.node.Now, Log: slog.New(slog.DiscardHandler),
+			NodeID: hosttest.NodeID, Meta: r.meta, Catalog: r.catalog, Tables: r.tables, Now: r.node.Now, Log: slog.New(slog.DiscardHandler),
 		},
 		MemoryBytes: cmp.Or(r.memoryBytes, 256), SortDir: r.sortDir,
 		Store: func(context.Context) (objstore.Store, error) { return r.node.Objects(), nil },
@@ -125,8 +134,8 @@ func (r *rig) startService() {
 	var following sync.WaitGroup
 	following.Go(func() {
 		for ctx.Err() == nil {
-			changed := r.node.Meta.Changes()
-			_ = s.Jobs().Reconcile(ctx, r.node.Meta.View()) // the next change repeats it
+			changed := r.meta.Changes()
+			_ = s.Jobs().Reconcile(ctx, r.meta.View()) // the next change repeats it
 			select {
 			case <-changed:
 			case <-ctx.Done():
@@ -189,7 +198,11 @@ func (r *rig) lines(name string) []string {
 }
 
 // rows returns those of "t", sorted as text.
-func (r *rig) rows() string { return strings.Join(slices.Sorted(slices.Values(r.lines("t"))), " ") }
+func (r *rig) rows() string { return r.rowsOf("t") }
+
+func (r *rig) rowsOf(name string) string {
+	return strings.Join(slices.Sorted(slices.Values(r.lines(name))), " ")
+}
 
 func (r *rig) table() *tablecatalog.Table {
 	t, err := r.node.Catalog.Table("t")

@@ -113,41 +113,45 @@ func (s *Service) StartChanges(ctx context.Context, t *tablecatalog.Table, chang
 // copyAdded writes the rows that a statement adds. The staged buckets take each once, as they do those of the old table.
 func (c *copier) copyAdded(ctx context.Context) error {
 	a := c.attempt
-	changes := a.record.Changes
-	if changes == nil || changes.AddedRows == 0 || c.hasAdded {
+	if a.record.Changes == nil || c.hasAdded {
 		return nil
 	}
-	added, err := a.o.Catalog.ByID(changes.Added)
-	if err == nil {
-		err = c.copyFrom(ctx, added)
-	}
-	if kind := tableservice.KindOf(err); kind == tableservice.NotFound || kind == tableservice.OutOfRange {
-		return &StopError{Reason: "its statement was cut off, or has lost its rows"}
-	}
-	c.hasAdded = err == nil
-	return err
-}
-
-func (c *copier) copyFrom(ctx context.Context, added *tablecatalog.Table) error {
-	a := c.attempt
-	toOld := arrowcast.ByID(a.old.Versions[a.record.Changes.Schema], a.old.Newest())
 	toRows, err := a.plan.newTransform(a.old.Newest().Schema, a.staged.Newest().Schema)
 	if err != nil {
 		return err
 	}
-	from := slices.Collect(bucketsOf(added))[0]
 	var next int64
-	return a.service.scan(ctx, from.rangeTicket(added, 0, a.record.Changes.AddedRows), func(rows arrow.RecordBatch, _ protocol.Batch) error {
-		if rows.NumRows() == 0 {
-			return nil
-		}
-		return toOld.Each(rows, func(part arrow.RecordBatch) error {
-			all := numberedRows{rows: part, origins: appendOrigins(nil, origin{from: &from, number: next}, part.NumRows())}
-			next += part.NumRows()
-			_, err := a.convertAndWrite(ctx, toRows, all, func(int64) string { return "a row of the statement" })
-			return err
-		})
+	err = a.eachAdded(ctx, func(rows arrow.RecordBatch, from *bucket) error {
+		all := numberedRows{rows: rows, origins: appendOrigins(nil, origin{from: from, number: next}, rows.NumRows())}
+		next += rows.NumRows()
+		_, err := a.convertAndWrite(ctx, toRows, all, func(int64) string { return "a row of the statement" })
+		return err
 	})
+	c.hasAdded = err == nil
+	return err
+}
+
+// eachAdded visits in order the rows that a statement adds, with the old table's newest columns.
+func (a *attempt) eachAdded(ctx context.Context, visit func(rows arrow.RecordBatch, from *bucket) error) error {
+	changes := a.record.Changes
+	if changes.AddedRows == 0 {
+		return nil
+	}
+	added, err := a.o.Catalog.ByID(changes.Added)
+	if err == nil {
+		toOld := arrowcast.ByID(a.old.Versions[changes.Schema], a.old.Newest())
+		from := slices.Collect(bucketsOf(added))[0]
+		err = a.service.scan(ctx, from.rangeTicket(added, 0, changes.AddedRows), func(rows arrow.RecordBatch, _ protocol.Batch) error {
+			if rows.NumRows() == 0 {
+				return nil
+			}
+			return toOld.Each(rows, func(part arrow.RecordBatch) error { return visit(part, &from) })
+		})
+	}
+	if kind := tableservice.KindOf(err); kind == tableservice.NotFound || kind == tableservice.OutOfRange {
+		return &StopError{Reason: "its statement was cut off, or has lost its rows"}
+	}
+	return err
 }
 
 // checkAllRemoved keeps an update from bringing back a row that was trimmed or has expired since the statement read it.

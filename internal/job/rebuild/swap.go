@@ -194,7 +194,7 @@ func (a *attempt) seal(ctx context.Context) (*sealedTable, error) {
 	sealed := &sealedTable{ends: map[bucket]int64{}, rowsIn: map[bucket]int64{}}
 	var mu sync.Mutex
 	err := a.service.eachBucket(ctx, a.old.ID, func(ctx context.Context, b bucket) error {
-		final, err := a.o.Tables.Buckets.SealAtLeader(ctx, b.id)
+		final, err := a.o.Tables.Buckets.SealAtLeader(ctx, b.id, a.isMoved(b.partition))
 		if err != nil {
 			return err
 		}
@@ -254,6 +254,9 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, seale
 	})
 	addKeys(swap, done)
 	a.shortenEarlierCopy(old, swap)
+	if err := a.addMove(swap, old); err != nil {
+		return err
+	}
 	return a.o.Commit(ctx, swap)
 }
 

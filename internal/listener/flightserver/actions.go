@@ -119,7 +119,7 @@ func tableActions(s *tableservice.Service) map[string]Action {
 
 		flightrpc.ActionRenameTable:   NewAction("Give a table another name: {name, to}", s.DDL.RenameTable),
 		flightrpc.ActionSwapTables:    NewAction("Exchange the names of two tables: {name, to}", withoutResult(s.DDL.SwapTables)),
-		flightrpc.ActionSealBucket:    NewAction("Tell another node where a bucket ends before a rebuild's swap: {bucket}", s.Buckets.SealBucket),
+		flightrpc.ActionSealBucket:    NewAction("Tell another node where a bucket ends before a rebuild's swap: {bucket, close}", s.Buckets.SealBucket),
 		flightrpc.ActionBucketSources: NewAction("Tell another node how far ingestions have filled a bucket: {bucket}", s.Buckets.Sources),
 
 		flightrpc.ActionRepairTable:   NewAction("Restore a table's Iceberg copy or primary-key snapshots after files were lost: {name, execute, quick}", s.Lakes.RepairTable),

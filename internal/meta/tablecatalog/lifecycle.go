@@ -66,6 +66,10 @@ type Lifecycle struct {
 // TakesEarlierTimes reports whether the rows that a rebuild gives a staged table may keep their commit times.
 func (t *Table) TakesEarlierTimes() bool { return !t.Keyed() || t.Lifecycle.StagedMs > 0 }
 
+// MayMovePartitions reports whether a statement's swap may give some of the table's partitions to its successor. A lake would have
+// to be written from all rows anyway.
+func (t *Table) MayMovePartitions() bool { return t.Partitioned && !t.Keyed() && !t.Options.Lake }
+
 // LifecycleOf returns a table's lifecycle as of a state of the metadata.
 func LifecycleOf(view *meta.State, t *meta.Table) (Lifecycle, error) {
 	text := t.Options

@@ -84,7 +84,14 @@ type BucketSources struct {
 	ClientEnd int64 `json:"client_end,omitempty"`
 }
 
-// SealedBucket is the result of seal_bucket, whose body is [OnBucket].
+// SealBucket is the body of seal_bucket.
+type SealBucket struct {
+	OnBucket
+	// Close also closes the bucket's stream, so that the swap can move it. It needs release 0.11.0.
+	Close bool `json:"close,omitempty"`
+}
+
+// SealedBucket is the result of seal_bucket.
 type SealedBucket struct {
 	// End is the offset after the last row, which is durable. Rows counts the current rows of a primary-key bucket.
 	End  int64 `json:"end"`

@@ -221,7 +221,7 @@ func (s *Buckets) LogStart(ctx context.Context, id meta.BucketID) (int64, error)
 }
 
 // SealBucket returns where a bucket of a sealed table ends. This node must lead it.
-func (s *Buckets) SealBucket(ctx context.Context, body flightrpc.OnBucket) (flightrpc.SealedBucket, error) {
+func (s *Buckets) SealBucket(ctx context.Context, body flightrpc.SealBucket) (flightrpc.SealedBucket, error) {
 	t, err := s.access.tableOf(ctx, flightrpc.ActionSealBucket, body.Bucket)
 	if err != nil {
 		return flightrpc.SealedBucket{}, err
@@ -230,6 +230,9 @@ func (s *Buckets) SealBucket(ctx context.Context, body flightrpc.OnBucket) (flig
 		return flightrpc.SealedBucket{}, Errorf(Aborted, "bucket %s is not sealed", body.Bucket)
 	}
 	final, rows, err := s.tablets.Final(ctx, bucketID(body.Bucket), t.Keyed())
+	if err == nil && body.Close {
+		err = s.tablets.CloseSealed(ctx, bucketID(body.Bucket))
+	}
 	result := flightrpc.SealedBucket{End: final.End, Rows: rows, ClientEnd: final.UnsourcedEnd}
 	for _, source := range final.Sources {
 		result.Sources = append(result.Sources, source.Text())
@@ -238,8 +241,8 @@ func (s *Buckets) SealBucket(ctx context.Context, body flightrpc.OnBucket) (flig
 }
 
 // SealAtLeader is [Buckets.SealBucket] for a bucket that any node leads.
-func (s *Buckets) SealAtLeader(ctx context.Context, id meta.BucketID) (flightrpc.SealedBucket, error) {
-	body := flightrpc.OnBucket{Bucket: WireBucket(id)}
+func (s *Buckets) SealAtLeader(ctx context.Context, id meta.BucketID, closes bool) (flightrpc.SealedBucket, error) {
+	body := flightrpc.SealBucket{OnBucket: flightrpc.OnBucket{Bucket: WireBucket(id)}, Close: closes}
 	return callLeader(ctx, s.nodes, body.Bucket, flightrpc.ActionSealBucket, body, s.SealBucket)
 }
 

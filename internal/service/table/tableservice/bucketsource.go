@@ -184,9 +184,8 @@ func (s statisticsLogs) Read(ctx context.Context, id meta.BucketID, from, to int
 
 func (s statisticsLogs) Start(id meta.BucketID) (int64, bool) {
 	view := s.buckets.meta.View()
-	b, exists := view.Bucket(id)
-	stream, _ := view.Stream(b.Stream)
-	return stream.Start, exists
+	_, exists := view.Bucket(id)
+	return view.LogStart(id), exists
 }
 
 func (s statisticsLogs) Table(id meta.TableID) (*tablecatalog.Table, error) {

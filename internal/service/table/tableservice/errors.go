@@ -87,7 +87,7 @@ var kinds = []struct {
 	{NotFound, []error{tablecatalog.ErrNotFound, meta.TableNotExist, meta.PartitionNotExist}},
 	{Exists, []error{tablecatalog.ErrExists}},
 	{OutOfRange, []error{logtablet.ErrOffsetOutOfRange}},
-	{Precondition, []error{logtablet.ErrOutOfOrderSequence, logtablet.ErrWriterFenced, meta.SchemaLimit, meta.LevelTooLow}},
+	{Precondition, []error{logtablet.ErrOutOfOrderSequence, logtablet.ErrWriterFenced, logtablet.ErrMovedAndDropped, meta.SchemaLimit, meta.LevelTooLow}},
 	{Aborted, []error{meta.SchemaConflict, meta.BucketConflict, meta.ConfigConflict, arrowcast.ErrDropped}},
 	{Exhausted, []error{stream.ErrOverCapacity, meta.ErrNoSpace}},
 	{Invalid, []error{

@@ -105,7 +105,7 @@ func (s *slot) evict(urgent bool) {
 func (st *slotTable) isUrgent(s *slot) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	return s.evicting() && s.urgent
+	return s.isClosing || (s.evicting() && s.urgent)
 }
 
 // expectedKeyed returns how many primary-key buckets will soon share the memory: those that run, and the others of their tables

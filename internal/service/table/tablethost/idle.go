@@ -31,7 +31,7 @@ const (
 func (b *Bucket) Hold() bool {
 	b.slots.mu.Lock()
 	defer b.slots.mu.Unlock()
-	if b.slot.open != b {
+	if b.slot.open != b || b.slot.isClosing {
 		return false
 	}
 	b.slot.holders++
@@ -48,6 +48,9 @@ func (b *Bucket) Release() {
 	defer b.slots.mu.Unlock()
 	b.slot.holders--
 	b.slot.used = time.Now()
+	if b.slot.isClosing {
+		signal(b.slot.hurry)
+	}
 }
 
 // stopIfIdle stops the slot of a bucket that has been idle for long enough. It returns when to ask again.

@@ -53,7 +53,7 @@ func (st *slotTable) describeIdle(id meta.BucketID) (summary logtablet.Summary, 
 	if !exists || s.Opened || !view.OpensOnDemand(id.Table) {
 		return summary, 0, false
 	}
-	summary, ok = logtablet.StoredSummary(tablecatalog.Snapshots{Log: st.o.Meta}, id.WriterSnapshotKey(), s.Start, s.End)
+	summary, ok = logtablet.StoredSummary(tablecatalog.Snapshots{Log: st.o.Meta}, id.WriterSnapshotKey(), view.LogStart(id), s.End)
 	return summary, int32(max(s.Epoch, 0)), ok
 }
 
@@ -143,7 +143,7 @@ func (s *slot) untilIdle(limit time.Duration) time.Duration {
 	switch {
 	case s.holders > 0:
 		return limit
-	case s.used.IsZero():
+	case s.used.IsZero(), s.isClosing:
 		return 0
 	case s.evicting() && s.urgent:
 		return 0

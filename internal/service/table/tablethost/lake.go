@@ -49,9 +49,7 @@ func ExtentOf(view *meta.State, id meta.BucketID) (Extent, error) {
 func loadExtent(view *meta.State, id meta.BucketID) (Extent, uint64, error) {
 	kv, exists := view.Get(extentKey(id))
 	if !exists {
-		b, _ := view.Bucket(id)
-		s, _ := view.Stream(b.Stream)
-		return Extent{Start: s.Start}, 0, nil
+		return Extent{Start: view.LogStart(id)}, 0, nil
 	}
 	var stored storedExtent
 	if err := json.Unmarshal(kv.Value, &stored); err != nil {

@@ -96,6 +96,9 @@ func (rn *runner) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket,
 		u.purged = time.Now()
 		err = errors.Join(err, rn.track(ctx, id, eraseRows, limited(ctx, rn.snapshots, b.KV.Purge)))
 	}
+	if b.Log.IsMoved() { // the later table applies its retention
+		return err
+	}
 	r := rn.retainer.retention(id.Table)
 	if r == u.retention && !r.IsExceededBy(b.Log.Size()) && time.Since(u.retained) < u.retention.Interval() {
 		return err

@@ -87,6 +87,7 @@ func (op *opener) logOptions(
 		Store: tablecatalog.Snapshots{Log: op.o.Meta}, SnapshotKey: id.WriterSnapshotKey(), Changelog: table.Keyed(),
 		Objects: op.o.Streams.Bucket, ObjectPrefix: snapshotPrefix(op.o.Meta.ClusterID(), streamID),
 		WriterTTL: op.o.WriterTTL, Now: op.o.Now, Counters: &op.counters, SnapshotRate: op.snapshotRate,
+		InheritedEnd: op.o.Meta.View().InheritedEnd(id), Moved: op.moved(id),
 		BackgroundCodec: func() arrowbatch.Codec { return op.backgroundCodec(id.Table) },
 		Sealed:          func() bool { return op.sealed(id.Table) },
 		SourceExists:    func(id uint64) bool { return tablecatalog.SourceExists(op.o.Meta.View(), id) },

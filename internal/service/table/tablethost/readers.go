@@ -52,6 +52,14 @@ type readerTable struct {
 // Reader is [Host.Bucket] for a caller that only reads. It does not open an idle bucket, but returns a read-only copy, which must not
 // be written, trimmed, waited on or held again.
 func (h *Host) Reader(ctx context.Context, id meta.BucketID) (*Bucket, error) {
+	b, err := h.tryReader(ctx, id)
+	if errors.Is(err, errStaysClosed) { // it has become idle meanwhile
+		return h.tryReader(ctx, id)
+	}
+	return b, err
+}
+
+func (h *Host) tryReader(ctx context.Context, id meta.BucketID) (*Bucket, error) {
 	if h.o.Meta.View().OpensOnDemand(id.Table) {
 		b, err := h.readers.readIdle(ctx, id)
 		if b != nil || err != nil {
@@ -172,6 +180,7 @@ const maxReaderBytes = 128 << 20
 
 var (
 	errNotClosedCleanly = errors.New("the bucket was not closed cleanly")
+	errMoved            = errors.New("the bucket's stream may have the rows of a later table")
 	errLarge            = errors.New("the next write would have to load the bucket's many rows again")
 	errSlowCopy         = errors.New("a read-only copy would download the whole snapshot before its first answer")
 )
@@ -200,6 +209,9 @@ func (rs *readerTable) openReader(ctx context.Context, r *reader) (*Bucket, erro
 	b.Log, err = logtablet.ReadClosed(ctx, rs.opener.logOptions(r.engine, r.id, r.stream.id, table, versions))
 	if err != nil {
 		return nil, err
+	}
+	if streamOf(rs.o.Meta.View(), r.id).id != r.stream.id {
+		return nil, errMoved
 	}
 	if table.Keyed() {
 		o := rs.opener.kvOptions(r.id, r.stream.id, table, versions, b.Log)

@@ -35,6 +35,8 @@ type slot struct {
 	used    time.Time // when a caller last asked for the bucket or released it
 	evicted time.Time // when the bucket was told to free its memory, unless it is used after that
 	urgent  bool      // others wait for that memory
+	// isClosing gives out no more holds, and closes the bucket after the last.
+	isClosing bool
 }
 
 type slotState struct {
@@ -118,6 +120,10 @@ func (st *slotTable) bucket(ctx context.Context, id meta.BucketID) (*Bucket, err
 		changed, view := st.o.Meta.Changes(), st.o.Meta.View()
 		b, exists := view.Bucket(id)
 		var state slotState
+		if st.byID[id] == nil && st.o.leads(view, id) && st.stored.staysClosed(view, id) {
+			st.mu.Unlock()
+			return nil, errStaysClosed
+		}
 		if s := st.use(view, id); s != nil {
 			state = s.slotState
 			changed = st.await(id) // thousands may wait, so not for every change of the metadata

@@ -47,13 +47,14 @@ func (ss *storedState) isDisposable(id meta.BucketID, offset int64) bool {
 func (ss *storedState) emptiedRows(view *meta.State, table *meta.Table, p *meta.Partition) (appended int64) {
 	for n, b := range p.Buckets() {
 		s, _ := view.Stream(b.Stream)
-		if s.Start < s.End {
+		id := meta.BucketID{Table: table.ID, Partition: p.ID, Bucket: n}
+		if s.Start < s.End || ss.keepsMovedRows(view, id, s.End) {
 			return 0
 		}
-		if e, err := ExtentOf(view, meta.BucketID{Table: table.ID, Partition: p.ID, Bucket: n}); err != nil || e.NeedsLake() {
+		if e, err := ExtentOf(view, id); err != nil || e.NeedsLake() {
 			return 0
 		}
-		if table.Kind == meta.PrimaryKeyTable && !ss.isDisposable(meta.BucketID{Table: table.ID, Partition: p.ID, Bucket: n}, s.End) {
+		if table.Kind == meta.PrimaryKeyTable && !ss.isDisposable(id, s.End) {
 			return 0
 		}
 		appended += s.End

@@ -136,6 +136,9 @@ func (sw *sweeper) needsVisit(ctx context.Context, id meta.BucketID, r logtablet
 	view := sw.o.Meta.View()
 	b, _ := view.Bucket(id)
 	s, _ := view.Stream(b.Stream)
+	if sw.stored.staysClosed(view, id) {
+		return false
+	}
 	if sw.stored.opensForErasure(id, r) {
 		return true
 	}

@@ -1,0 +1,117 @@
+package rebuild
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/metatest"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
+	"github.com/tidemark-io/tidemark/internal/testing/orders"
+	"github.com/tidemark-io/tidemark/objstore/mem"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// The rebuild's owners A and B each have their own view of the metadata. The requests of the buckets' leader to the store count as L's.
+func TestEveryOrderOfAMoveOfPartitionsAWriterAndATakeover(t *testing.T) {
+	bound := orders.DefaultBound()
+	bound.Faults = 1 // all pairs take minutes
+	orders.Explore(t, bound, func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		var leader, first, second *rig
+		var old *tablecatalog.Table
+		w.Prepare("the table is filled, and a DELETE begins", func(ctx context.Context) {
+			leader = newRig(w.T, hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), w.Store("L", mem.New())), dayAndN, byDay())
+			leader.write(dayAndN, "[1,1] [1,2] [2,3]")
+			old = leader.table()
+			_, err := leader.send(ctx, leader.bucketOf(old, "day=2"), 0, "[2,4]")
+			require.NoError(w.T, err)
+			leader.stop()
+			leader.startChanges(leader.plannedChanges("", "[1,1]"))
+			first = leader.connect(w.Backend("A", metadata.Join()))
+			second = leader.connect(w.Backend("B", metadata.Join()))
+		})
+		writer := &client{rig: leader, table: old, batches: []string{"[2,4]", "[2,5]"}}
+		w.Step("A", "copies and swaps", func(ctx context.Context) { first.own(ctx, old.ID) })
+		w.Step("C", "repeats a batch for the other partition, and sends the next", writer.send)
+		w.Step("B", "takes the rebuild over", func(ctx context.Context) { second.own(ctx, old.ID) })
+		w.Settle()
+		var retired, stored string
+		w.Prepare("the rebuild ends, the old table is dropped, and the new one is read", func(ctx context.Context) {
+			leader.startService()
+			oldName := leader.done().OldTable
+			writer.send(ctx)
+			retired = leader.rowsOf(oldName)
+			replaced, err := leader.node.Catalog.Table(oldName)
+			require.NoError(w.T, err)
+			require.NoError(w.T, leader.node.Catalog.Drop(ctx, replaced))
+			leader.pass(time.Second)
+			stored = leader.rows()
+		})
+		switch {
+		case writer.err != nil:
+			w.Failf("the writer has failed: %v", writer.err)
+		case stored != "[1,2] [2,3] [2,4] [2,5]":
+			w.Failf("the table has %s", stored)
+		case strings.TrimSuffix(retired, " [2,5]") != "[1,1] [1,2] [2,3] [2,4]":
+			w.Failf("the old table had %s", retired)
+		}
+	})
+}
+
+// connect returns another process that rebuilds the rig's table. The buckets' leader first applies its commands, as it does for a peer.
+func (r *rig) connect(backend meta.Backend) *rig {
+	log, err := meta.Open(r.ctx, backend, meta.Options{Node: hosttest.NodeID})
+	require.NoError(r.t, err)
+	r.t.Cleanup(func() { _, _ = log.Close(), backend.Close() })
+	log.AfterPropose(func(ctx context.Context, _ *meta.State, _ []meta.Command) error { return r.node.Meta.CatchUp(ctx) })
+	other := *r
+	other.meta = log
+	other.catalog = tablecatalog.New(log, tablecatalog.Options{})
+	return &other
+}
+
+// own runs the rebuild of a table until it has ended, or for some seconds.
+func (r *rig) own(ctx context.Context, table meta.TableID) {
+	_ = r.meta.CatchUp(ctx) // an owner may have an old view
+	r.startService()
+	defer r.stop()
+	for range 200 {
+		if record, err := loadRecord(r.meta.View(), table); err == nil && !record.isRunning() {
+			return
+		}
+		_ = backoff.Sleep(ctx, 100*time.Millisecond) // the loop ends anyway
+	}
+}
+
+// client writes batches to the partition day=2. The table's successor gets those that were refused, from sequence number 0.
+type client struct {
+	rig      *rig
+	table    *tablecatalog.Table
+	batches  []string // not yet acknowledged
+	sequence int32
+	err      error // of the last try
+}
+
+// send gives up after some seconds, and may be called again.
+func (c *client) send(ctx context.Context) {
+	for tries := 0; len(c.batches) > 0 && tries < 10; tries++ {
+		_, c.err = c.rig.send(ctx, c.rig.bucketOf(c.table, "day=2"), c.sequence, c.batches[0])
+		switch {
+		case c.err == nil:
+			c.batches = c.batches[1:]
+			c.sequence++
+		case strings.Contains(c.err.Error(), protocol.TableReplaced):
+			c.table = c.rig.table()
+			c.sequence = 0
+		default:
+			_ = backoff.Sleep(ctx, time.Second) // the next try reports the end of ctx
+		}
+	}
+}
