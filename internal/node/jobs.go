@@ -33,7 +33,7 @@ func (n *jobStage) newTableJobs() {
 	}
 	n.rebuilds = rebuild.New(rebuild.Options{
 		Env: env, MemoryBytes: n.memory.Bytes(memplan.Rebuilds), Pool: n.memory.Pool(), Store: n.streams.RetryingBucket, SortDir: sortDir,
-		MayExpire: n.clock.MayExpire,
+		MayExpire: n.clock.MayExpire, IsHeld: n.holds().jobs.KeepsReplaced,
 	})
 	n.ingestions = ingest.New(ingest.Options{
 		Env: env, Rebuilds: n.rebuilds, Schemas: n.schemas.Restricted(registryapi.Sees), MemoryBytes: n.memory.Bytes(memplan.Ingestion),

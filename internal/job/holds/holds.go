@@ -60,6 +60,31 @@ func (h *Holds) OfPartition(topic [16]byte, index int32) kafkalog.Hold {
 // OfBucket returns the hold on the log of a table's bucket: that of its views, and of the ingestions of its changelog.
 func (h *Holds) OfBucket(id meta.BucketID) kafkalog.Hold { return h.onBucket(id).union() }
 
+// KeepsReplaced reports whether a job still needs a table that a rebuild has replaced. Jobs go through such tables in their order, so
+// one that is behind needs all later ones too, even if they are empty.
+func (h *Holds) KeepsReplaced(id meta.TableID) bool {
+	state := h.log.View()
+	for m, exists := changelogOf(state, id); exists; m, exists = m.Previous(state) {
+		if h.hasUnreadChanges(state, m.Table) {
+			return true
+		}
+	}
+	return h.views.CarriesTotalsThrough(id)
+}
+
+// hasUnreadChanges goes by the uploaded ends. Those of a replaced table are final long before it expires.
+func (h *Holds) hasUnreadChanges(state *meta.State, t *meta.Table) bool {
+	for p := range t.Partitions() {
+		for number, b := range p.Buckets() {
+			s, _ := state.Stream(b.Stream)
+			if h.onChangelog(meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: number}).union().Keeps(s.End, 0) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // onPartition counts offsets from base.
 func (h *Holds) onPartition(topic meta.TopicID, index int32, base int64) byJob {
 	all := byJob{}
@@ -81,16 +106,19 @@ func (h *Holds) onBucket(id meta.BucketID) byJob {
 }
 
 func (h *Holds) onChangelog(id meta.BucketID) byJob {
-	state := h.log.View()
-	table, exists := state.TableByID(id.Table)
-	if !exists || table.Kind != meta.PrimaryKeyTable {
-		return byJob{}
-	}
-	lifecycle, _ := tablecatalog.LifecycleOf(state, table) // without it, the table is taken for an ordinary one
-	m, hasTopic := changelogmap.Find(state, cmp.Or(lifecycle.Owner, table.Name), table.ID)
+	m, hasTopic := changelogOf(h.log.View(), id.Table)
 	if !hasTopic {
 		return byJob{}
 	}
 	index := m.IndexOf(id)
 	return h.onPartition(m.Topic(), index, m.Partition(index).Base)
+}
+
+func changelogOf(state *meta.State, id meta.TableID) (_ changelogmap.Map, hasTopic bool) {
+	table, exists := state.TableByID(id)
+	if !exists || table.Kind != meta.PrimaryKeyTable {
+		return changelogmap.Map{}, false
+	}
+	lifecycle, _ := tablecatalog.LifecycleOf(state, table) // without it, the table is taken for an ordinary one
+	return changelogmap.Find(state, cmp.Or(lifecycle.Owner, table.Name), table.ID)
 }

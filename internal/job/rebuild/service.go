@@ -28,6 +28,8 @@ type Options struct {
 	tablejob.Env
 	// MayExpire reports whether the clock can be trusted to drop a replaced table. Nil is always.
 	MayExpire func() bool
+	// IsHeld reports whether an ingestion or a view has yet to go on from a replaced table to the next. Nil is never.
+	IsHeld func(meta.TableID) bool
 	// Store opens the object store.
 	Store func(context.Context) (objstore.Store, error)
 	// MemoryBytes bounds the rows that the rebuilds of this node hold. They draw on Pool, which may be nil.

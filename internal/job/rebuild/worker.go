@@ -79,7 +79,7 @@ func (w *worker) removePositions(ctx context.Context) error {
 func (w *worker) expire(ctx context.Context, old *tablecatalog.Table) error {
 	for {
 		left := time.UnixMilli(w.record.ExpiresMs).Sub(w.o.Now())
-		if w.o.MayExpire != nil && !w.o.MayExpire() {
+		if left <= 0 && w.mustKeep(old) {
 			left = time.Minute
 		}
 		if left <= 0 {
@@ -93,6 +93,15 @@ func (w *worker) expire(ctx context.Context, old *tablecatalog.Table) error {
 	change := w.record.expect()
 	change.Drop(old)
 	return w.o.Commit(ctx, change)
+}
+
+// mustKeep reports whether a retired table stays although its time is up. A reader can go on only through a changelog or a [Copy].
+func (w *worker) mustKeep(old *tablecatalog.Table) bool {
+	if w.o.MayExpire != nil && !w.o.MayExpire() {
+		return true
+	}
+	isContinued := old.Keyed() || w.record.Copy != nil
+	return isContinued && w.o.IsHeld != nil && w.o.IsHeld(old.ID)
 }
 
 // rebuild makes one attempt, and decides what follows its failure.

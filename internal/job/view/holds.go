@@ -1,6 +1,7 @@
 package view
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -52,7 +53,7 @@ func (ps *Positions) In(id meta.BucketID) map[string]int64 {
 			continue
 		case read.Table == t.ID:
 			next = read.Buckets[bucket{partition: id.Partition, number: id.Bucket}].End
-		case phase == tablecatalog.Retired: // the view has gone on to the table that replaced it
+		case phase == tablecatalog.Retired && !r.checkpoint(state).carriesTotalsThrough(source, t.ID): // the view reads a later table
 			continue
 		}
 		if other, isBuiltAnew := offsets[name]; isBuiltAnew {
@@ -61,6 +62,31 @@ func (ps *Positions) In(id meta.BucketID) map[string]int64 {
 		offsets[name] = next
 	}
 	return offsets
+}
+
+// CarriesTotalsThrough reports whether a view would lose what it has made of expired rows if a replaced table were dropped.
+func (ps *Positions) CarriesTotalsThrough(id meta.TableID) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	state := ps.refreshLocked()
+	t, exists := state.TableByID(id)
+	if !exists {
+		return false
+	}
+	source, _ := ownerOf(state, t)
+	return slices.ContainsFunc(ps.readers[source], func(r *sourceReader) bool {
+		own, exists := state.TableByID(r.table)
+		if !exists {
+			return false
+		}
+		_, phase := ownerOf(state, own)
+		return phase != tablecatalog.Retired && r.checkpoint(state).carriesTotalsThrough(source, id)
+	})
+}
+
+// carriesTotalsThrough reports whether [worker.followRebuilds] has yet to pass a table. Each copy has a higher id than its original.
+func (c checkpoint) carriesTotalsThrough(source string, id meta.TableID) bool {
+	return c.Outlives && c.Sources[source].Table <= id
 }
 
 // ownerOf returns the name that users know of a table, which differs for the staged and the replaced table of a rebuild.
@@ -79,6 +105,7 @@ func (r *sourceReader) checkpoint(state *meta.State) checkpoint {
 		r.last = checkpoint{stored: stored.Version}
 		if err == nil {
 			r.last.Sources = last.Sources
+			r.last.Outlives = last.Outlives
 		}
 	}
 	return r.last

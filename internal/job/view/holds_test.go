@@ -42,3 +42,40 @@ func TestAViewHoldsItsSourceFromItsCheckpointOn(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, positions.In(source))
 }
+
+func TestAViewWithTotalsOfExpiredRowsHoldsEachReplacedLogThatItHasYetToPass(t *testing.T) {
+	log := logAtLevel(t, meta.NewestLevel)
+	tables := tablecatalog.New(log, tablecatalog.Options{})
+	create := func(name string) *tablecatalog.Table {
+		table, err := tables.Create(t.Context(), name, arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil), protocol.Options{})
+		require.NoError(t, err)
+		return table
+	}
+	retire := func(table *tablecatalog.Table) meta.TableID {
+		var change tablecatalog.Change
+		change.Set(table, table.Name, tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: "default.source"})
+		require.NoError(t, tables.Commit(t.Context(), &change))
+		return table.ID
+	}
+	first, second := retire(create("default.first")), retire(create("default.second"))
+	present, view := create("default.source").ID, create("default.view").ID
+	d := &definition{Paused: true}
+	d.Planned.Sources = []string{"default.source"}
+	require.NoError(t, jobrecord.Save(t.Context(), log, tablecatalog.ViewKey(view), d, nil))
+
+	positions := NewPositions(log)
+	heldAt := func(read meta.TableID, outlives bool) []bool {
+		last, err := loadCheckpoint(log.View(), view)
+		require.NoError(t, err)
+		last.Sources = moment{"default.source": {Table: read}}
+		last.Outlives = outlives
+		require.NoError(t, saveRecord(t.Context(), log, checkpointKey(view), last.stored, last))
+		return []bool{positions.CarriesTotalsThrough(first), positions.CarriesTotalsThrough(second)}
+	}
+	require.Equal(t, []bool{false, false}, heldAt(first, false), "it is computed again from the present table")
+	require.Equal(t, []bool{true, true}, heldAt(first, true))
+	require.Equal(t, map[string]int64{"default.view": 0}, positions.In(meta.BucketID{Table: second, Partition: meta.NoPartition}))
+	require.Equal(t, []bool{false, true}, heldAt(second, true))
+	require.Equal(t, []bool{false, false}, heldAt(present, true))
+	require.Empty(t, positions.In(meta.BucketID{Table: second, Partition: meta.NoPartition}))
+}
