@@ -118,7 +118,7 @@ func (et *errorsTables) planFreeName(ctx context.Context, d *definition) (string
 		return "", invalid("table %q is the errors table of another ingestion", d.Table)
 	}
 	isForeign := func(owner *definition) bool {
-		return d.Parent == nil || owner.Parent == nil || *owner.Parent != *d.Parent
+		return d.Parent == nil || owner.Parent == nil || owner.Parent.Source != d.Parent.Source
 	}
 	if slices.ContainsFunc(owners, isForeign) {
 		return "", invalid("table %q is the errors table of another ingestion, which follows it after 'tidemark table rename %[1]s %s'", d.Table, free)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -35,6 +36,10 @@ type patternState struct {
 type parent struct {
 	Name   string `json:"name"`
 	Source uint64 `json:"source"`
+
+	// The pattern's version and pause are set only in a member that is not stored yet.
+	version  uint64
+	isPaused bool
 }
 
 // memberName has a character that users cannot give a name.
@@ -107,7 +112,8 @@ func (ds *definitions) matches(ctx context.Context, d *definition) ([]*definitio
 			continue
 		}
 		member := &definition{
-			IngestionSpec: d.IngestionSpec, Creator: d.Creator, TopicID: topic.ID, Parent: &parent{Name: d.Name, Source: d.Source},
+			IngestionSpec: d.IngestionSpec, Creator: d.Creator, TopicID: topic.ID,
+			Parent: &parent{Name: d.Name, Source: d.Source, version: d.Version, isPaused: d.Paused},
 		}
 		member.Name = memberName(d.Name, topic.Name)
 		member.Topic = topic.Name
@@ -226,6 +232,20 @@ func (st *starter) addMembers(ctx context.Context, d *definition, job *superviso
 		}
 	}
 	return missing, nil
+}
+
+// storeNewMember fails with errChanged if the pattern has changed. A pause or resume stores the pattern before it lists the members,
+// so it would otherwise miss this one.
+func (ds *definitions) storeNewMember(ctx context.Context, d *definition) error {
+	d.Paused = d.Parent.isPaused
+	change := tablejob.Replace(d.key(), 0, d)
+	pattern := meta.ExpectedKey{Key: definitionPrefix + d.Parent.Name, Version: d.Parent.version}
+	change.Command.ExpectKeys = append(change.Command.ExpectKeys, pattern)
+	err := ds.o.Commit(ctx, change)
+	if errors.Is(err, meta.ConfigConflict) {
+		return errChanged
+	}
+	return err
 }
 
 // followTopics is one pass of a pattern's worker.

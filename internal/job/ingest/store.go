@@ -90,6 +90,9 @@ var errChanged = tablejob.Conflict("the ingestion was changed at the same time; 
 func (ds *definitions) store(ctx context.Context, d *definition) error {
 	d.Flexible = !d.Strict
 	d.ChoseUnmatched = true
+	if d.Parent != nil && d.Parent.version != 0 {
+		return ds.storeNewMember(ctx, d)
+	}
 	return jobrecord.Save(ctx, ds.o.Meta, d.key(), d, errChanged)
 }
 

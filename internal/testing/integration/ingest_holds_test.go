@@ -217,6 +217,71 @@ func TestIngest_AnIngestionOfAChangelogMissesNothingThroughARebuild(t *testing.T
 	})
 }
 
+func TestIngest_TheOldTablesOfRebuildsStayUntilAnIngestionHasReadTheirChanges(t *testing.T) {
+	const keepOld = 5 * time.Minute
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		source := expiringChangelogs
+		held := source.create(r, "held")
+		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: held, Table: "rows"}}))
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		source.append(r, "held", 1, "")
+		var old []string
+		for range 2 { // the second table gets only the delete of the row
+			body := protocol.RebuildTable{Named: protocol.Named{Name: "held"}, Reshape: protocol.Reshape{Where: "id > 1"}, KeepOldMs: keepOld.Milliseconds()}
+			started, err := r.tables.RebuildTable(r.ctx, body)
+			require.NoError(t, err)
+			done, err := r.tables.AwaitRebuild(r.ctx, started, nil)
+			require.NoError(t, err)
+			old = append(old, done.OldTable)
+		}
+		keptLater := func() (kept int) {
+			<-time.After(keepOld + 2*time.Minute)
+			for _, name := range old {
+				if _, err := r.tables.DescribeTable(r.ctx, name); err == nil {
+					kept++
+				}
+			}
+			return kept
+		}
+		require.Equal(t, 2, keptLater())
+
+		r.resume(protocol.ResumeIngestion{})
+		i := r.caughtUp()
+		require.Zero(t, i.Missed)
+		require.EqualValues(t, 2, i.Records)
+		require.Zero(t, keptLater())
+	})
+}
+
+func TestIngest_APausedPatternHoldsATopicThatIsCreatedMeanwhile(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1, func(c *node.Config) {
+			c.InitialTaskDelay = time.Millisecond
+			c.RetentionCheck = 20 * time.Millisecond
+		})
+		require.NoError(t, r.createPattern(`held.*`, "rows", protocol.Place{}))
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		source := expiringTopics("segment.ms=1")
+		source.create(r, "held")
+		source.create(r, "unread")
+		<-time.After(time.Minute) // a pattern looks for topics from time to time
+		source.append(r, "held", 0, "")
+		for id := range 2 { // so that a whole round of retention has passed
+			source.append(r, "unread", id, "")
+			r.awaitLogStart("unread", int64(id+1))
+		}
+		require.Zero(t, r.logStart("held"))
+		member, err := r.tables.DescribeIngestion(r.ctx, "i:held")
+		require.NoError(t, err)
+		require.Equal(t, protocol.IngestionPaused, member.State)
+
+		r.resume(protocol.ResumeIngestion{})
+		r.await(func(i *protocol.Ingestion) bool { return i.Records == 1 })
+		r.awaitLogStart("held", 1)
+	})
+}
+
 func TestIngest_CompactionWaitsForUnreadRecords(t *testing.T) {
 	t.Parallel()
 	for _, storage := range []string{"disk", "object"} {
