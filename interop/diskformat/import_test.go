@@ -4,6 +4,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -89,7 +90,11 @@ func requireImported(t *testing.T, want, got *kafkadir.State) {
 	t.Helper()
 	for name, topic := range want.Topics {
 		require.Contains(t, got.Topics, name)
-		for _, setting := range []string{"cleanup.policy", "retention.ms", "retention.bytes"} {
+		pinned := []string{"cleanup.policy", "retention.ms", "retention.bytes"}
+		if strings.Contains(topic.Configs["cleanup.policy"], "compact") {
+			pinned = append(pinned, "delete.retention.ms", "min.compaction.lag.ms")
+		}
+		for _, setting := range pinned {
 			require.Contains(t, got.Topics[name].Configs, setting, name)
 			if _, isOwn := topic.Configs[setting]; !isOwn {
 				delete(got.Topics[name].Configs, setting)

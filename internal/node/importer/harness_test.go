@@ -92,6 +92,9 @@ func kafkaServed(t *testing.T) *state {
 	for name, topic := range s.Topics {
 		topic.Configs["cleanup.policy"], topic.Configs["retention.bytes"] = policies[name], "-1"
 	}
+	for _, delay := range []string{"delete.retention.ms", "min.compaction.lag.ms"} {
+		s.Topics["topic-00"].Configs[delay] = "9223372036854775807"
+	}
 	return s
 }
 

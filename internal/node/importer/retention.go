@@ -3,6 +3,7 @@ package importer
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
@@ -10,11 +11,8 @@ import (
 
 const cleanupPolicy = "cleanup.policy"
 
-// The settings that decide which records a policy removes.
-var (
-	retentionSettings  = []string{"retention.ms", "retention.bytes"}
-	compactionSettings = []string{"delete.retention.ms", "min.compaction.lag.ms"}
-)
+// retentionSettings decide which records the policy delete removes.
+var retentionSettings = []string{"retention.ms", "retention.bytes"}
 
 // pinRetention gives a topic the cleanup policy and retention that it had in Kafka as its own settings, so that no default of the
 // target's server deletes its records. What cannot be known is set to keep everything.
@@ -62,10 +60,30 @@ func (im *Import) pinRetention(t *Topic) {
 	if config.CleanupPolicy.Deletes() && len(unknown) == len(retentionSettings) {
 		t.note("its retention in Kafka is unknown without --server-properties, so it keeps every record until you set one")
 	}
-	for _, name := range compactionSettings {
-		if value, isKnown := inForce(name); isKnown && config.CleanupPolicy.Compacts() {
-			pinned[name] = value
-		}
-	}
 	maps.Copy(t.Configs, pinned)
+	if config.CleanupPolicy.Compacts() {
+		pinCompaction(t, inForce)
+	}
+}
+
+// pinCompaction gives each setting that cannot be known the highest value that it may have had.
+func pinCompaction(t *Topic, inForce func(name string) (value string, isKnown bool)) {
+	const forever = "9223372036854775807"
+	maxLag, isKnown := inForce("max.compaction.lag.ms")
+	if !isKnown {
+		maxLag = forever
+	}
+	var unknown []string
+	for name, highest := range map[string]string{"delete.retention.ms": forever, "min.compaction.lag.ms": maxLag} {
+		value, isKnown := inForce(name)
+		if !isKnown {
+			value = highest
+			unknown = append(unknown, name)
+		}
+		t.Configs[name] = value
+	}
+	if len(unknown) > 0 {
+		slices.Sort(unknown)
+		t.note("without --server-properties, its compaction waits until you set %s", strings.Join(unknown, " and "))
+	}
 }

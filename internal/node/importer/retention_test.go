@@ -22,6 +22,13 @@ func TestATopicKeepsTheRetentionThatWasInForceOrEverything(t *testing.T) {
 				"cleanup.policy": "compact", "retention.ms": "1", "retention.bytes": "-1", "delete.retention.ms": "5", "min.compaction.lag.ms": "0",
 			},
 		},
+		"compaction with unknown delays": {
+			own: settings{"cleanup.policy": "compact", "max.compaction.lag.ms": "9"},
+			want: settings{
+				"cleanup.policy": "compact", "retention.ms": "-1", "retention.bytes": "-1", "max.compaction.lag.ms": "9",
+				"delete.retention.ms": "9223372036854775807", "min.compaction.lag.ms": "9",
+			},
+		},
 		"an own retention under an unknown policy": {
 			own: settings{"retention.ms": "1"}, want: settings{"cleanup.policy": "", "retention.ms": "1", "retention.bytes": "-1"},
 		},
