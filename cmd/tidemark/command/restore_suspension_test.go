@@ -54,3 +54,23 @@ func readiness(t *testing.T, address string) string {
 	require.Equal(t, http.StatusOK, response.StatusCode)
 	return string(text)
 }
+
+func TestACopyIsSuspendedAlthoughItsOwnStoreIsNewerThanItsMetadata(t *testing.T) {
+	data, flight := filepath.Join(t.TempDir(), "data"), unusedAddress(t)
+	createTable := func(name string) {
+		_, _, stop := serving(t, "--data-dir", data, "--kafka-listen", unusedAddress(t), "--flight-listen", flight,
+			"--http-listen", "off", "--postgres-listen", "off", "--sql=false")
+		done(t, `{"n":1}`, "write", name, "--create", "--flight", flight)
+		require.Equal(t, ExitOK, stop())
+	}
+	createTable("first")
+	metadata := filepath.Join(data, "metadata.db")
+	copiedFirst, err := os.ReadFile(metadata)
+	require.NoError(t, err)
+	createTable("second")
+	require.NoError(t, os.WriteFile(metadata, copiedFirst, 0o600))
+
+	out := done(t, "", "recover", "--from-copy", "--data-dir", data, "--execute")
+	require.Contains(t, out, "2 tables")
+	require.Contains(t, out, "deletion is suspended")
+}

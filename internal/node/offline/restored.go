@@ -78,4 +78,4 @@ func suspendDeletion(state *meta.State) (*meta.State, error) {
 
 // hasCaughtUp reports whether a state was brought up to date from all of the store's catalog. Otherwise nothing shows that no retention
 // was raised after it.
-func (r *storeRecovery) hasCaughtUp() bool { return r != nil && r.isComplete }
+func (r *storeRecovery) hasCaughtUp() bool { return r != nil && r.isComplete && !r.o.isStoreCopied }
