@@ -22,22 +22,25 @@ func MustSave(before *meta.State, commands []meta.Command) bool {
 	return slices.ContainsFunc(commands, func(c meta.Command) bool { return mustSave(before, c) })
 }
 
-// accessPrefixes begin the metadata keys that decide who may do what. Those of mirrors decide who may write to a topic.
-var accessPrefixes = []string{"security/acl/", "security/credential/", "security/token/", "mirror/"}
+// urgentPrefixes begin the metadata keys that decide who may do what, and the defaults of topics. Those of mirrors decide who may write
+// to a topic.
+var urgentPrefixes = []string{"security/acl/", "security/credential/", "security/token/", "mirror/", "node/settings/"}
 
-// ChangesAccess reports whether commands change users, tokens, ACLs or mirrors. They should be saved before they are acknowledged, so that a
-// recovery does not undo a revocation or a promotion, but must succeed without the store.
-func ChangesAccess(commands []meta.Command) bool {
+// ShouldSave reports whether commands change users, tokens, ACLs, mirrors or settings. They should be saved before they are acknowledged,
+// so that a recovery does not undo a revocation, a promotion or a longer retention, but must succeed without the store.
+func ShouldSave(commands []meta.Command) bool {
 	return slices.ContainsFunc(commands, func(command meta.Command) bool {
 		switch c := command.(type) {
+		case meta.SetTopicConfigs:
+			return true
 		case meta.PutKv:
-			return hasPrefix(c.Key, accessPrefixes)
+			return hasPrefix(c.Key, urgentPrefixes)
 		case meta.CasKv:
-			return hasPrefix(c.Key, accessPrefixes)
+			return hasPrefix(c.Key, urgentPrefixes)
 		case meta.DeleteKv:
-			return hasPrefix(c.Key, accessPrefixes)
+			return hasPrefix(c.Key, urgentPrefixes)
 		case meta.DeleteKvIfMatches:
-			return hasPrefix(c.Key, accessPrefixes)
+			return hasPrefix(c.Key, urgentPrefixes)
 		}
 		return false
 	})

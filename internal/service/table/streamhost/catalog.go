@@ -22,8 +22,8 @@ const (
 	catalogInterval = 5 * time.Second
 	// lastSaveTime is how long a stopping node tries to save them.
 	lastSaveTime = 2 * time.Second
-	// accessSaveTime is how long a change of users or ACLs waits for the catalog.
-	accessSaveTime = 2 * time.Second
+	// urgentSaveTime is how long a change of users, ACLs or settings waits for the catalog.
+	urgentSaveTime = 2 * time.Second
 )
 
 // ownStore returns the store once it is known to be the cluster's, and the metadata not to be stale.
@@ -46,8 +46,8 @@ func (s *Host) saveProposed(ctx context.Context, before *meta.State, commands []
 	case !StoreInUse(before):
 	case storecatalog.MustSave(before, commands):
 		return s.catalog.Save(ctx)
-	case storecatalog.ChangesAccess(commands) && s.catalogProblem.get() == "":
-		ctx, cancel := context.WithTimeout(ctx, accessSaveTime)
+	case storecatalog.ShouldSave(commands) && s.catalogProblem.get() == "":
+		ctx, cancel := context.WithTimeout(ctx, urgentSaveTime)
 		defer cancel()
 		_ = s.catalog.Save(ctx) // keepCatalog tries again, and reports a failure
 	}
