@@ -17,7 +17,7 @@ import (
 // sqlWrites returns the service that a new process of a node would have.
 func (r *rig) sqlWrites(node int32) *sqlwrite.Service {
 	return sqlwrite.New(sqlwrite.Options{
-		NodeID: node, Meta: r.node.Meta, Catalog: r.node.Catalog, Tables: r.server.service.o.Tables, Log: slog.New(slog.DiscardHandler),
+		NodeID: node, NodeEpoch: r.node.Epoch, Meta: r.node.Meta, Catalog: r.node.Catalog, Tables: r.server.service.o.Tables, Log: slog.New(slog.DiscardHandler),
 		CaptureOf: func(*tablecatalog.Table) (string, error) { return "", nil },
 	})
 }

@@ -141,6 +141,9 @@ func (s *Service) dropUnfinished(ctx context.Context, t *tablecatalog.Table) err
 // DropAbandoned removes the unfinished tables of this node's earlier processes, and the temporary tables of sessions that have ended.
 // It is a reconciler's function.
 func (s *Service) DropAbandoned(ctx context.Context, view *meta.State) error {
+	if node, _ := view.Node(s.o.NodeID); node.Epoch > s.o.NodeEpoch() { // another process's tables may be those of its successor
+		return nil
+	}
 	if err := s.dropEndedTemporary(ctx, view); err != nil || s.isTidy.Load() {
 		return err
 	}

@@ -86,7 +86,10 @@ type Request struct {
 
 // Options configure [New].
 type Options struct {
-	NodeID   int32
+	NodeID int32
+	// NodeEpoch is [meta.Member.Epoch].
+	NodeEpoch func() int64
+
 	Meta     *meta.Log
 	Catalog  *tablecatalog.Catalog
 	Tables   *tableservice.Service

@@ -50,7 +50,7 @@ func newRig(t *testing.T, n *hosttest.Node, log *meta.Log, catalog *tablecatalog
 	})
 	t.Cleanup(tables.Close)
 	service := New(Options{
-		NodeID: hosttest.NodeID, Meta: log, Catalog: catalog, Tables: tables, Log: slog.New(slog.DiscardHandler),
+		NodeID: hosttest.NodeID, NodeEpoch: n.Epoch, Meta: log, Catalog: catalog, Tables: tables, Log: slog.New(slog.DiscardHandler),
 		CaptureOf:   func(*tablecatalog.Table) (string, error) { return "", nil },
 		Readers:     func(string) ([]string, error) { return nil, nil },
 		SaveCatalog: func(context.Context) error { return nil },

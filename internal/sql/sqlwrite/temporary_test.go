@@ -82,6 +82,10 @@ func TestOnlyTheTemporaryTablesOfEndedSessionsAreDropped(t *testing.T) {
 		_, later := next.withTemporary(nil)
 		require.Equal(t, []string{later.Database, "pg_temp_user"}, left(next.service))
 		require.Equal(t, []string{later.Database, "pg_temp_user"}, left(r.service), "a replaced process wakes up")
+
+		slept := newRig(t, r.node, r.node.Meta, r.node.Catalog).service
+		slept.o.NodeEpoch = func() int64 { return r.node.Epoch() - 1 }
+		require.Equal(t, []string{later.Database, "pg_temp_user"}, left(slept), "it was replaced during its start")
 	})
 }
 

@@ -94,6 +94,9 @@ func StartOn(t *testing.T, level meta.Level, metadata meta.Backend, store objsto
 	return n
 }
 
+// Epoch is that of the node's process.
+func (n *Node) Epoch() int64 { return n.member.Epoch() }
+
 func (n *Node) startHost() {
 	host := tablethost.New(tablethost.Options{
 		NodeID: NodeID, NodeEpoch: n.member.Epoch, Meta: n.Meta, Catalog: n.Catalog, Streams: n.streams, Standalone: true, Hold: n.Hold,
