@@ -164,3 +164,20 @@ func TestMirrorCopiesAgainAPartitionWhoseDirectoryIsLost(t *testing.T) {
 	target.awaitEnd(mirrorapi.Mirroring, 3)
 	require.Equal(t, []string{"0=a", "1=b", "2=c"}, target.readUntil("orders", kgo.NewOffset().AtStart(), "c"))
 }
+
+func TestAForcedPromotionTakesGroupsBackToTheEndOfALogThatWasNotCopiedAgain(t *testing.T) {
+	t.Parallel()
+	source, target := newMirrorPair(t)
+	source.run("topic", "create", "orders")
+	write(t, source.client(), "orders", 0, "a", "b")
+	source.commit("g", "orders", 2)
+	target.run("mirror", "create", "m", "--from", source.Addr(), "--topics", "orders")
+	target.eventually(func(c *assert.CollectT) { require.EqualValues(c, 2, target.committed("g", "orders").At) })
+	target.run("mirror", "pause", "m")
+	target.whileAway(func() { require.NoError(t, vfs.RemoveAll(target.FS, filepath.Join(nodetest.DataDir, "orders-0"))) })
+	target.run("mirror", "promote", "m", "--force")
+	write(t, target.client(), "orders", 0, "x", "y", "z")
+	committed := target.committed("g", "orders")
+	require.Equal(t, "orders", committed.Topic)
+	require.Zero(t, committed.At)
+}

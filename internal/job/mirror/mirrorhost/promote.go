@@ -13,6 +13,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 )
 
@@ -238,6 +240,9 @@ func (p *promotion) admitProducers(ctx context.Context) error {
 			}
 			t.Ends = append(t.Ends, at.End)
 		}
+		if err := p.limitGroupOffsets(ctx, t); err != nil {
+			return err
+		}
 		t.State = partition.Promoted
 		t.PromotedMs = p.host.options.Env.Now().UnixMilli()
 		if err := t.Save(ctx, p.host.options.Meta); err != nil {
@@ -247,6 +252,20 @@ func (p *promotion) admitProducers(ctx context.Context) error {
 		p.resp.Promoted = append(p.resp.Promoted, t.Name)
 	}
 	return nil
+}
+
+// limitGroupOffsets records a rewind at the ends of a forced promotion, since a log may have lost records that were not copied again.
+// Its epoch is 0, so a late attempt changes nothing, and it moves only the offsets of groups, which go by its time.
+func (p *promotion) limitGroupOffsets(ctx context.Context, t *mirrorstate.Topic) error {
+	if t.SourceEnds != nil {
+		return nil
+	}
+	nowMs := p.host.options.Env.Now().UnixMilli()
+	var commands []meta.Command
+	for index, end := range t.Ends {
+		commands = append(commands, rewindstate.Mark{Topic: t.ID, Partition: int32(index)}.Record(nowMs, 0, end)...)
+	}
+	return p.host.options.Meta.DoAll(ctx, commands...)
 }
 
 // seal ends the mirroring of the logs that this node leads in topics that are being promoted, and reports those that are done.
