@@ -106,6 +106,17 @@ func TestEveryOrderOfAFailedStartWithAWipedDisk(t *testing.T) {
 	})
 }
 
+func TestEveryOrderOfTheFirstStartsAfterARecovery(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: append(topicOnAll(nodes.Plain), nodes.Topic{Name: "alone", Replicas: []int32{2}, CommitsAlone: true}),
+		Before: []nodes.Action{nodes.Write("t"), nodes.Write("alone"), nodes.CutPower(1, 2, 3), nodes.Recover()},
+		Steps: []nodes.Action{
+			nodes.Attempt(nodes.Start(2)), nodes.Start(1, 3), // t is offline until all have started
+			nodes.WithoutFaults(nodes.Sequence(nodes.Write("t"), nodes.Write("alone"))),
+		},
+	})
+}
+
 func TestEveryOrderOfAReturnToALeaderWithALateEpochStart(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
 		Topics: topicOnAll(nodes.Plain),
@@ -135,6 +146,19 @@ func TestEveryOrderOfAReplicaThatCatchesUpBesideOneInSync(t *testing.T) {
 		Topics: []nodes.Topic{{Name: "a", Replicas: []int32{1, 2}}, {Name: "b", Replicas: []int32{1, 3}}},
 		Before: []nodes.Action{nodes.Write("a"), nodes.Write("b")},
 		Steps:  []nodes.Action{nodes.Reassign("b", 1, 2), nodes.Write("a"), nodes.Write("b"), nodes.WithoutFaults(nodes.CutPower(1))},
+	})
+}
+
+func TestEveryOrderOfAPartitionThatChangesItsFetcher(t *testing.T) {
+	handOver := nodes.Wait(600 * time.Millisecond) // for the answer to an idle fetch
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: "a", Replicas: []int32{1, 2}}, {Name: "b", Replicas: []int32{1}, CommitsAlone: true}},
+		// Without node 3 the reassignment does not end, which would begin a leader epoch.
+		Before: []nodes.Action{nodes.Stop(3), nodes.Write("a"), nodes.Write("b")},
+		Steps: []nodes.Action{
+			nodes.KeepsFetching(2, nodes.Sequence(nodes.Reassign("b", 1, 2, 3), nodes.Write("b"))),
+			nodes.Sequence(handOver, nodes.Write("b")), nodes.WithoutFaults(nodes.CutPower(1)),
+		},
 	})
 }
 
@@ -253,6 +277,18 @@ func TestEveryOrderOfAnUploadBesideAnElection(t *testing.T) {
 			nodes.Write("t"), upload, nodes.Elect("t", 2), nodes.WithoutFaults(nodes.Elect("t", 3)),
 			nodes.WithoutFaults(nodes.Sequence(nodes.Write("t"), upload)),
 		},
+	})
+}
+
+func TestEveryOrderOfLeadersOfAnObjectWhoseKeyHasTooEarlyAnEpoch(t *testing.T) {
+	upload := nodes.Wait(600 * time.Millisecond) // and the removal of the local copies
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Tiered),
+		Before: []nodes.Action{
+			nodes.Write("t"), upload, nodes.Elect("t", 2), nodes.Write("t"), upload,
+			nodes.Stop(1), nodes.Stop(2), nodes.Stop(3), nodes.LowerLastObjectsEpoch(), nodes.Start(3, 2, 1),
+		},
+		Steps: []nodes.Action{nodes.Elect("t", 1), nodes.Write("t"), upload},
 	})
 }
 

@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -150,6 +151,41 @@ func RestartWithLateEpoch(node int32, topic string) Action {
 		})
 		return c.awaitFor(failoverPatience, func() bool { return isLate && c.isSettledLocked() })
 	}, "restarts %d with a late start of an epoch of %s", node, topic)
+}
+
+// LowerLastObjectsEpoch gives the key of the newest tiered object the epoch of the oldest, as a release before 0.10.0 could. No node may run.
+func LowerLastObjectsEpoch() Action {
+	return action(func(c *cluster) bool {
+		store := c.store.Wrap(memfs.New())
+		objects := filesBelow(store, path.Join(c.store.Config.Store, "tiered"))
+		objects = slices.DeleteFunc(objects, func(name string) bool { return path.Ext(name) != ".segment" })
+		if len(objects) < 2 {
+			return false
+		}
+		const epochAt = 2 // after the first and the next offset
+		last := objects[len(objects)-1]
+		fields := strings.Split(path.Base(last), "_")
+		fields[epochAt] = strings.Split(path.Base(objects[0]), "_")[epochAt]
+		lowered := path.Join(path.Dir(last), strings.Join(fields, "_"))
+		return lowered != last && store.Rename(last, lowered) == nil
+	}, "lowers the epoch in the key of the last tiered object")
+}
+
+// KeepsFetching is an action that succeeds only if it closes none of the connections over which a node was fetching.
+func KeepsFetching(node int32, a Action) Action {
+	run := a.run
+	a.run = func(c *cluster) bool {
+		isClosed := func(l *link) bool { return l.open.Err() != nil }
+		open := locked(c, func() []*link {
+			if p := c.machine(node).process; p != nil {
+				return slices.DeleteFunc(slices.Clone(p.fetchLinks), isClosed)
+			}
+			return nil
+		})
+		return run(c) && len(open) > 0 && !slices.ContainsFunc(open, isClosed)
+	}
+	a.title += fmt.Sprintf(", while the fetchers of %d stay connected", node)
+	return a
 }
 
 // ExpectFirstRecord fails the run unless a node has a topic's first record durably, in its log or in one that it has set aside.

@@ -37,6 +37,21 @@ func segmentsIn(disk *memfs.FS, dir string) (data []byte) {
 	return data
 }
 
+// filesBelow returns the paths of all files, sorted.
+func filesBelow(disk vfs.FS, dir string) (files []string) {
+	entries, _ := disk.List(dir) // a missing directory has none
+	for _, entry := range entries {
+		name := path.Join(dir, entry.Name())
+		if entry.IsDir() {
+			files = append(files, filesBelow(disk, name)...)
+		} else {
+			files = append(files, name)
+		}
+	}
+	slices.Sort(files)
+	return files
+}
+
 func isInAnyLog(disk *memfs.FS, r record) bool {
 	entries, _ := disk.List(nodetest.DataDir) // an empty disk has no records
 	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {

@@ -55,6 +55,7 @@ type process struct {
 	hasFullDisk  atomic.Bool
 	isReady      bool
 	idle         []*link // connections of clients
+	fetchLinks   []*link // its own, also closed ones
 }
 
 func newMachine(c *cluster, id int32) *machine {
@@ -153,7 +154,7 @@ func (p *process) intercept(op faultfs.Op) faultfs.Fault {
 	switch {
 	case !isInStore && p.hasFullDisk.Load() && fulldisk.NeedsSpace(op):
 		return faultfs.Fault{Err: syscall.ENOSPC}
-	case op.Kind == faultfs.OpSync && !isInStore && holdsRecords(op.Name):
+	case op.Kind == faultfs.OpSync && !isInStore && (holdsRecords(op.Name) || p.isPositionAfterRecovery(op.Name)):
 		_ = p.call(p.life, orders.Request{Operation: "sync", Detail: op.Name, Kinds: []orders.Kind{orders.PowerCut, orders.Kill}}) // a dead disk fails by itself
 	case op.Kind == faultfs.OpLink && isInStore && hasObjectRecords(op.NewName):
 		_ = p.call(p.serving, orders.Request{Operation: "put", Detail: op.NewName, Kinds: []orders.Kind{orders.Delay}}) // likewise
@@ -163,6 +164,12 @@ func (p *process) intercept(op faultfs.Op) faultfs.Fault {
 
 func holdsRecords(file string) bool {
 	return path.Ext(file) == ".log" || path.Base(file) == journal.FileName
+}
+
+// isPositionAfterRecovery keeps the faults of that file from the scenes in which no start depends on it.
+func (p *process) isPositionAfterRecovery(file string) bool {
+	c := p.machine.cluster
+	return strings.Contains(file, "metadata-position") && locked(c, func() bool { return c.isRecovered })
 }
 
 func hasObjectRecords(file string) bool {

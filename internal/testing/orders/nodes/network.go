@@ -132,6 +132,9 @@ func (l *link) readHeader(frame []byte) (body []byte, err error) {
 			return nil, net.ErrClosed
 		}
 		context.AfterFunc(l.from.life, func() { _ = l.Close() })
+		if l.key == kmsg.Fetch {
+			l.cluster.update(func() { l.from.fetchLinks = append(l.from.fetchLinks, l) })
+		}
 	}
 	if l.open.Err() != nil || (l.from != nil && l.from.life.Err() != nil) {
 		return nil, net.ErrClosed
