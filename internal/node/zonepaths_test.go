@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -123,6 +124,46 @@ func TestABatchWithoutASequenceDoesNotFollowARefusedOneThatItsProducerHasNotSeen
 		require.Error(t, send(leader, "of a proxy that is not alive", ofProxy))
 
 		require.Equal(t, []string{"first", "slow", "slow", "retry", "slow"}, z.userIn(leader, kgo.ConsumeTopics("t")).poll(5))
+	})
+}
+
+// heldConn delays a write of the value "first" until release is closed.
+type heldConn struct {
+	net.Conn
+	release <-chan struct{}
+}
+
+func (c heldConn) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte("first")) {
+		<-c.release
+	}
+	return c.Conn.Write(b)
+}
+
+func TestABatchThatAProxyDeliversAfterItsTimeoutIsNotStoredBehindLaterOnes(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		z := startZones(t, node.Config{})
+		topic, leader, proxy := z.createOne("t")
+		z.set(backend.ZoneWrites, "t")
+		send := func(u *topicUser, to int32, value string) error {
+			req := unsequencedRequest(t, topic, value)
+			req.TimeoutMillis = 2000
+			return u.produceAt(to, req)
+		}
+		release := make(chan struct{})
+		direct, proxied := z.u, z.proxied(proxy)
+		z.wrap.Store(new(func(conn net.Conn) net.Conn { return heldConn{conn, release} }))
+		late := make(chan error, 1)
+		go func() { late <- send(proxied, proxy, "first") }()
+		<-time.After(2 * time.Second)
+		require.NoError(t, send(direct, leader, "first"))
+		require.NoError(t, send(direct, leader, "second"))
+		close(release)
+		require.ErrorIs(t, <-late, kerr.RequestTimedOut)
+
+		<-time.After(time.Second)
+		require.NoError(t, send(proxied, proxy, "third"))
+		require.Equal(t, []string{"first", "second", "third"}, z.userIn(leader, kgo.ConsumeTopics("t")).poll(3))
 	})
 }
 

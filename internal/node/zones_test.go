@@ -35,6 +35,7 @@ type zones struct {
 	disk    *walDisk
 	dial    func(ctx context.Context, network, address string) (net.Conn, error)
 	crossed atomic.Int64
+	wrap    atomic.Pointer[func(net.Conn) net.Conn] // if set, of new connections between zones
 }
 
 // walDisk counts the reads of WAL objects, and can refuse them. It also counts the accesses to staged objects.
@@ -101,6 +102,9 @@ func (z *zones) dialCounted(ctx context.Context, network, address string) (net.C
 	conn, err := z.dial(ctx, network, address)
 	if err != nil {
 		return nil, err
+	}
+	if wrap := z.wrap.Load(); wrap != nil {
+		conn = (*wrap)(conn)
 	}
 	return countedConn{conn, &z.crossed}, nil
 }

@@ -2,12 +2,17 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
 )
 
@@ -82,4 +87,51 @@ func TestAProducerWithoutIdempotenceKeepsItsOrderWhileItsPathChangesAndNothingFa
 	report, err := book.Verify(f.ctx, f.options()...)
 	f.must(err)
 	f.must(report.Err())
+}
+
+func TestAProxyThatWasFrozenButNotFencedStoresNoBatchBehindLaterOnes(t *testing.T) {
+	f := prepare(t, Options{Store: true, Racks: true, Args: []string{"--broker.session.timeout.ms=60s"}}).startAll()
+	f.cli("", "topic", "create", "t", "--partitions=1", "--config", "tidemark.storage=object")
+	f.cli("", "cluster", "alter", "--config", "tidemark.zone.writes=t")
+	f.must(f.AwaitHealthy(f.ctx))
+	topics, err := f.admin.ListTopics(f.ctx, "t")
+	f.must(err)
+	leader := topics["t"].Partitions[0].Leader
+	proxy := f.Nodes[leader%3]
+	direct, proxied := f.client(), f.client(kgo.ClientID(fmt.Sprint("app,rack=zone-", proxy.ID)))
+	send := func(client *kgo.Client, to int32, value string) error {
+		builder := batch.NewBuilder(batch.BuilderOptions{})
+		builder.Add(time.Now().UnixMilli(), nil, []byte(value))
+		records, err := builder.Build()
+		f.must(err)
+		req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 1000}
+		req.Topics = []kmsg.ProduceRequestTopic{{Topic: "t", TopicID: topics["t"].ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}}}}
+		resp, err := req.RequestWith(f.ctx, client.Broker(int(to)))
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	}
+	store := func(client *kgo.Client, to int32, value string) {
+		f.eventually(value+" is stored", func() bool { return send(client, to, value) == nil })
+	}
+	store(direct, leader, "0")
+	store(proxied, proxy.ID, "1")
+
+	f.must(syscall.Kill(proxy.PID(), syscall.SIGSTOP))
+	_, err = syscall.Wait4(proxy.PID(), nil, syscall.WUNTRACED, nil) // until all its threads have stopped
+	f.must(err)
+	require.Error(t, send(proxied, proxy.ID, "2"))
+	store(direct, leader, "2")
+	store(direct, leader, "3")
+	f.must(syscall.Kill(proxy.PID(), syscall.SIGCONT))
+	store(proxied, proxy.ID, "4")
+
+	var stored []string
+	for consumer := f.client(kgo.ConsumeTopics("t")); !slices.Contains(stored, "4"); {
+		fetches := consumer.PollFetches(f.ctx)
+		f.must(f.ctx.Err())
+		fetches.EachRecord(func(r *kgo.Record) { stored = append(stored, string(r.Value)) })
+	}
+	require.Equal(t, []string{"0", "1", "2", "3", "4"}, slices.Compact(stored))
 }

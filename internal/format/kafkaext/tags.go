@@ -53,6 +53,9 @@ const (
 	MemberTag = 0x544d66
 	// GenerationTag, in a partition of a follower's Fetch response, has partition.Read.Generation in 8 bytes.
 	GenerationTag = 0x544d68
+	// DeadlineTag has a reading of a leader's monotonic clock, as 8 bytes of ns. In the response to a proxy's Produce it is the present,
+	// and in the request the time from which its batches must not be appended.
+	DeadlineTag = 0x544d69
 )
 
 // Tagged fields of the requests about transactions.

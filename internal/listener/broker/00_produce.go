@@ -173,6 +173,7 @@ func (p *producing) prepare() *produceAnswer {
 		deadline:    p.deadline,
 		via:         p.conn.info.Via,
 		details:     p.details,
+		isToProxy:   p.isFromProxy,
 		pipeline:    &p.conn.pipeline,
 		keys:        make([]pipelineKey, n),
 		appends:     make([]*partition.Append, n),
@@ -289,6 +290,9 @@ func (p *appender) appendOne(t *backend.Topic, req *kmsg.ProduceRequestTopicPart
 	}
 	if err == nil && checkOrder != nil {
 		err = checkOrder()
+	}
+	if err == nil && p.isFromProxy && !time.Now().Before(p.deadline) {
+		err = errForwardedLate
 	}
 	if err == nil {
 		done, err = log.Append(&p.ctx, req.Records, partition.AppendOptions{

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
@@ -25,6 +26,7 @@ type produceAnswer struct {
 	window      *window // may be nil
 
 	forwarded    []*forwardedPart
+	isToProxy    bool
 	hidesLeaders bool
 	hasRefused   *atomic.Bool // see [forwarding]; may be nil
 }
@@ -70,6 +72,9 @@ func (a *produceAnswer) write(w *answerWriter) error {
 		a.hideLeaders()
 	}
 	a.addEndpoints(w.server)
+	if a.isToProxy {
+		a.resp.UnknownTags.Set(kafkaext.DeadlineTag, w.server.options.Forwarder.Clock())
+	}
 	a.resp.ThrottleMillis = w.throttle.millis()
 	a.details.answers(&a.resp)
 	buf := frameStart(w.encoder(a.weight()), a.correlation, a.resp.IsFlexible())

@@ -18,7 +18,7 @@ import (
 )
 
 // A proxy (zone_leaders.go) checks a producer's rights and quotas, and forwards its batches. It orders nothing and acknowledges
-// nothing: each answer is the leader's. Three rules make it as safe as a connection from the client to the leader:
+// nothing: each answer is the leader's. Four rules make it as safe as a connection from the client to the leader:
 //
 //   - Each connection of a client has its own [backend.Upstream] to each leader, which keeps the order and never sends anything twice.
 //     When that fails, the client's connection is closed.
@@ -26,6 +26,7 @@ import (
 //     former leader refuses could be overtaken by the next one, at a new leader that does not know the producer and so accepts it.
 //   - Once a batch without a sequence is refused with an error that producers retry, the connection's [pipeline] refuses the later ones
 //     for that partition, here and at the leader. That ends when the producer has seen all its answers, or with the connection.
+//   - The leader refuses a batch once its producer's timeout may have ended, since that producer may have gone on elsewhere.
 
 // Forwarder carries the requests of a proxy to leaders. All methods are safe for concurrent use.
 type Forwarder interface {
@@ -36,12 +37,16 @@ type Forwarder interface {
 	Connect(leader int32) backend.Upstream
 	// Load returns a copy of the staged batch at a place that an upstream has put into [kafkaext.StagedTag].
 	Load(ctx context.Context, place []byte) ([]byte, error)
+	// Clock returns the [kafkaext.DeadlineTag] of a response to a proxy, and TimeAt the time that this tag of a request names.
+	Clock() []byte
+	TimeAt(reading []byte) (_ time.Time, isValid bool)
 }
 
 var (
 	errLeaderMoved   = errors.New("a partition that was written through this node has another leader")
 	errNoAnswer      = errors.New("the leader has not answered a forwarded request")
 	errRefusedBefore = errors.New("the producer must first send a batch again that was refused")
+	errForwardedLate = &codedError{codeRequestTimedOut, "the request has timed out on its way to the leader"}
 )
 
 // forwarding is what a connection's reader keeps as a proxy, or as a leader that proxies write to.
@@ -184,7 +189,8 @@ func (p *producing) sendForwarded(a *produceAnswer, blocked bool) error {
 	for leader, part := range p.divide(a, blocked) {
 		var err error
 		part.response, err = p.conn.forwarding.upstream(p.server.options.Forwarder, leader).Send(p.conn.ctx, backend.Forward{
-			Request: part.request, Deadline: p.deadline, Blocked: blocked, Unanswered: p.req.Acks == 0,
+			Request: part.request, Connected: p.conn.opened, Arrived: p.arrived, Timeout: p.deadline.Sub(p.arrived),
+			Blocked: blocked, Unanswered: p.req.Acks == 0,
 		})
 		if err != nil {
 			return &hangUp{backend.ClosedLeaderChanged, fmt.Errorf("forwarding to node %d: %w", leader, err)}
@@ -301,7 +307,7 @@ func (p *producing) loadStaged() error {
 	if p.server.options.Forwarder == nil || !p.allowed(auth.ClusterAction, auth.Cluster()) {
 		return errors.New("only a node of the cluster may forward a request")
 	}
-	// A proxy that was frozen finds requests in its sockets when it goes on. Their producers have long since written later batches elsewhere.
+	// The producers of a fenced proxy are told of another node, and go there without waiting for their timeouts.
 	var proxy int32
 	if _, err := fmt.Sscanf(p.clientID, auth.NodeClientID+"%d", &proxy); err == nil && !slices.Contains(p.server.options.Forwarder.Others(), proxy) {
 		return &hangUp{backend.ClosedFailedProduce, fmt.Errorf("node %d has forwarded a request, but is fenced", proxy)}
@@ -309,6 +315,9 @@ func (p *producing) loadStaged() error {
 	p.isFromProxy, p.isBlockedAtProxy = true, flag[0] == 1
 	if key := backend.Tagged(&p.req.UnknownTags, kafkaext.ProducerTag); len(key) == len(producerKey{}) {
 		p.conn.forwarding.producer, p.namesProducer = producerKey(key), true
+	}
+	if deadline, isNamed := p.server.options.Forwarder.TimeAt(backend.Tagged(&p.req.UnknownTags, kafkaext.DeadlineTag)); isNamed {
+		p.deadline = earlier(p.deadline, deadline)
 	}
 	ctx, cancel := context.WithDeadline(p.conn.reading, p.deadline)
 	defer cancel()

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/flight"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
@@ -30,6 +31,17 @@ func NewPeers(self int32, dial func(ctx context.Context, node int32, address str
 			return dial(ctx, node.ID, node.Address)
 		}), grpc.WithUserAgent(fmt.Sprint(auth.NodeClientID, self))}
 	})}
+}
+
+// callingNode returns the node whose [Peers] made a call, or nil.
+func callingNode(ctx context.Context) *int32 {
+	for _, agent := range metadata.ValueFromIncomingContext(ctx, "user-agent") {
+		var node int32
+		if _, err := fmt.Sscanf(agent, auth.NodeClientID+"%d", &node); err == nil {
+			return &node
+		}
+	}
+	return nil
 }
 
 // Peer implements [tableservice.Peers].

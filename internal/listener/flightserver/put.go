@@ -47,9 +47,10 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 	writing, warnings := warning.Collect(stream.Context())
 	push := func(result any) { results.push(flightrpc.WithWarnings(flightrpc.JSON(result), warnings.Take())) }
 	options := tableservice.WriterOptions{
-		Appended: func(a flightrpc.Appended) { push(a) },
-		Routed:   func(r flightrpc.Routed) { push(r) },
-		Failed:   cancel,
+		Appended:  func(a flightrpc.Appended) { push(a) },
+		Routed:    func(r flightrpc.Routed) { push(r) },
+		Failed:    cancel,
+		Forwarder: callingNode(ctx),
 	}
 	open := func() (*tableservice.Writer, error) {
 		return s.o.Tables.Writes.OpenWriter(ctx, command, schema, options)

@@ -43,9 +43,10 @@ var columns = arrowtest.Schema("id int64, name string")
 // rig is a server and a plain Flight client of it.
 type rig struct {
 	*testing.T
-	node   *hosttest.Node
-	server *Server
-	client flightpb.FlightServiceClient
+	node     *hosttest.Node
+	server   *Server
+	client   flightpb.FlightServiceClient
+	listener *bufconn.Listener
 }
 
 func run(t *testing.T, test func(*rig)) {
@@ -70,7 +71,7 @@ func run(t *testing.T, test func(*rig)) {
 			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
 		require.NoError(t, err)
 		defer func() { require.NoError(t, conn.Close()) }()
-		test(&rig{T: t, node: n, server: server, client: flightpb.NewFlightServiceClient(conn)})
+		test(&rig{T: t, node: n, server: server, client: flightpb.NewFlightServiceClient(conn), listener: listener})
 	})
 }
 

@@ -13,7 +13,8 @@ import (
 // Upstream is an ordered connection to a leader, for one goroutine. After its first failure it sends nothing more.
 type Upstream interface {
 	// Send queues a request, whose batches it copies and which it owns. It may wait for memory. The channel yields the leader's
-	// response, or nil if the outcome is unknown. A request that is still queued when ctx ends, or at its deadline, fails the upstream.
+	// response, or nil if the outcome is unknown. A request that is still queued when ctx or its timeout ends fails the upstream.
+	// The leader appends no batch after that timeout.
 	Send(ctx context.Context, f Forward) (<-chan *kmsg.ProduceResponse, error)
 	// IsIdle reports whether all requests were answered so long ago that the leader may have closed the connection.
 	IsIdle() bool
@@ -23,8 +24,11 @@ type Upstream interface {
 
 // Forward is a request for an [Upstream].
 type Forward struct {
-	Request  *kmsg.ProduceRequest
-	Deadline time.Time
+	Request *kmsg.ProduceRequest
+	// Connected is when this node accepted the producer's connection, and Arrived when it read the request.
+	Connected, Arrived time.Time
+	// Timeout is how long after sending the request the producer may give up on it.
+	Timeout time.Duration
 	// Blocked says that the producer can send no more until it has the answer.
 	Blocked bool
 	// Unanswered says that the producer wants no answer. The request then outlives ctx, and a refusal fails the upstream.

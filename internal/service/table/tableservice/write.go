@@ -58,6 +58,8 @@ type WriterOptions struct {
 	Failed func()
 	// Table, unless it is 0, takes the place of the name in a write to a table. The writer then fails if that table is replaced.
 	Table meta.TableID
+	// Forwarder is the node that sends the batches for its client, or nil.
+	Forwarder *int32
 }
 
 // Input is a validated batch to write. [Writer.Write] copies what it keeps, so the caller may then reuse the buffers of the rows.
@@ -369,6 +371,9 @@ func (w *Writer) appendBatch(ctx context.Context, batch Input) error {
 	case !w.table.Keyed() && slices.Max(info.Changes) != arrowbatch.Append:
 		return invalid("table %q has no primary key, so it takes only appends", w.table.Name)
 	}
+	if err := w.checkForwarder(info); err != nil {
+		return err
+	}
 	rows, err := w.binding.converter.Convert(batch.Rows)
 	if err != nil {
 		return err
@@ -395,6 +400,18 @@ func (w *Writer) appendBatch(ctx context.Context, batch Input) error {
 		}
 		return err
 	})
+}
+
+// checkForwarder refuses a fenced node's batch if nothing else orders it. That node may have held it while it was frozen, and its client
+// may since have written later rows through another.
+func (w *Writer) checkForwarder(info flightrpc.PutBatch) error {
+	if w.options.Forwarder == nil || info.Sequence != nil || isForNodes(info) {
+		return nil
+	}
+	if b, isKnown := w.writes.meta.View().Broker(*w.options.Forwarder); isKnown && b.State == meta.BrokerFenced {
+		return Errorf(Unavailable, "node %d is fenced; send the rows through another node", b.ID)
+	}
+	return nil
 }
 
 // checkRouting refuses rows that lookups and readers would expect in another bucket.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
@@ -25,6 +26,7 @@ import (
 type scene struct {
 	*orders.World
 	bucket        *mem.Bucket
+	hasSlowLink   bool // a request can be delayed on its way to the leader
 	proxy, leader *Forwarder
 
 	mu           sync.Mutex
@@ -71,23 +73,54 @@ func (s *scene) serve(conn net.Conn) {
 			s.Failf("%v", err)
 			return
 		}
-		sent := req.Topics[0].Partitions[0]
-		var err error
-		sent.UnknownTags.Each(func(_ uint32, place []byte) { sent.Records, err = s.leader.Load(context.Background(), place) })
-		if err != nil {
+		s.mayDelay("arrive")
+		if len(req.Topics) > 0 && !s.take(req) {
 			return
 		}
-		if !bytes.Equal(sent.Records, batchOf(byte(sent.Partition))) {
-			s.Failf("the leader has got other bytes than those of batch %d", sent.Partition)
-		}
-		s.mu.Lock()
-		s.log = append(s.log, byte(sent.Partition))
-		s.mu.Unlock()
-		answer := (&kmsg.ProduceResponse{Version: 9}).AppendTo(append(slices.Clone(frame[4:8]), 0))
+		resp := &kmsg.ProduceResponse{Version: 9}
+		resp.UnknownTags.Set(kafkaext.DeadlineTag, s.leader.Clock())
+		s.mayDelay("answer")
+		answer := resp.AppendTo(append(slices.Clone(frame[4:8]), 0))
 		if _, err := conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(answer))), answer...)); err != nil {
 			return
 		}
 	}
+}
+
+func (s *scene) mayDelay(operation string) {
+	if s.hasSlowLink {
+		_ = s.Call(context.Background(), orders.Request{Process: "P", Operation: operation, Kinds: []orders.Kind{orders.Delay}})
+	}
+}
+
+// take reports whether the leader has appended the request's batch.
+func (s *scene) take(req *kmsg.ProduceRequest) bool {
+	sent := req.Topics[0].Partitions[0]
+	var err error
+	sent.UnknownTags.Each(func(_ uint32, place []byte) { sent.Records, err = s.leader.Load(context.Background(), place) })
+	deadline, isNamed := s.leader.TimeAt(backend.Tagged(&req.UnknownTags, kafkaext.DeadlineTag))
+	if err != nil || (isNamed && !time.Now().Before(deadline)) {
+		return false
+	}
+	if !bytes.Equal(sent.Records, batchOf(byte(sent.Partition))) {
+		s.Failf("the leader has got other bytes than those of batch %d", sent.Partition)
+	}
+	s.append(byte(sent.Partition))
+	return true
+}
+
+func (s *scene) append(batches ...byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.log = append(s.log, batches...)
+}
+
+// forwardOf returns the nth batch as a request that has just been read.
+func forwardOf(n byte, timeout time.Duration) backend.Forward {
+	req := &kmsg.ProduceRequest{Version: 9, Topics: []kmsg.ProduceRequestTopic{{
+		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: int32(n), Records: batchOf(n)}},
+	}}}
+	return backend.Forward{Request: req, Connected: time.Now(), Arrived: time.Now(), Timeout: timeout, Blocked: true}
 }
 
 // produce sends four batches, each in a group of its own, without waiting for answers.
@@ -95,10 +128,7 @@ func (s *scene) produce(ctx context.Context) {
 	u := s.proxy.Connect(1)
 	var responses []<-chan *kmsg.ProduceResponse
 	for n := range byte(4) {
-		req := &kmsg.ProduceRequest{Version: 9, Topics: []kmsg.ProduceRequestTopic{{
-			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: int32(n), Records: batchOf(n)}},
-		}}}
-		response, err := u.Send(ctx, backend.Forward{Request: req, Deadline: time.Now().Add(30 * time.Second), Blocked: true})
+		response, err := u.Send(ctx, forwardOf(n, 30*time.Second))
 		if err != nil {
 			break
 		}
@@ -140,6 +170,51 @@ func TestEveryOrderOfStagedObjectsAndTheirDeletion(t *testing.T) {
 		}
 		if left := staged(context.Background()); len(left) > 0 {
 			w.Failf("%v are left", left)
+		}
+	})
+}
+
+// freezeProxy leaves the proxy as it is after a time in which it has not run.
+func (s *scene) freezeProxy() {
+	began := time.Now()
+	s.mayDelay("freeze")
+	s.proxy.freezes.mu.Lock()
+	defer s.proxy.freezes.mu.Unlock()
+	s.proxy.freezes.ranAt = began
+}
+
+func TestEveryOrderOfAFrozenProxyBesideItsProducersRetry(t *testing.T) {
+	const timeout = 4 * time.Second
+	orders.Explore(t, orders.Bound{Faults: 2, Samples: sweep.Count(20, 500)}, func(w *orders.World) {
+		s := &scene{World: w, bucket: mem.NewBucket(time.Now), hasSlowLink: true}
+		s.leader = s.start("L")
+		w.Prepare("the leader's clock gets ahead", func(context.Context) { <-time.After(time.Second) })
+		s.proxy = s.start("P")
+		sentAt := time.Now()
+		answered := make(chan struct{})
+		w.Step("P", "reads the first batch from its socket, and forwards it", func(ctx context.Context) {
+			s.freezeProxy()
+			u := s.proxy.Connect(1)
+			defer u.Close()
+			if response, err := u.Send(ctx, forwardOf(0, timeout)); err == nil && <-response != nil {
+				close(answered)
+			}
+		})
+		w.StepWithoutFaults("C", "waits for half its timeout", func(context.Context) { <-time.After(time.Until(sentAt.Add(timeout / 2))) })
+		w.StepWithoutFaults("C", "repeats the batch at the leader if it times out, and sends the second there", func(context.Context) {
+			select {
+			case <-answered:
+			case <-time.After(time.Until(sentAt.Add(timeout))):
+				s.append(0)
+			}
+			s.append(1)
+		})
+		w.Settle()
+		w.Prepare("late requests arrive", func(context.Context) { <-time.After(timeout) })
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if !slices.IsSorted(s.log) || (!w.HasSchedule() && len(s.log) != 2) {
+			w.Failf("the leader has taken the batches %v", s.log)
 		}
 	})
 }

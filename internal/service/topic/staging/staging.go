@@ -15,6 +15,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -54,6 +55,8 @@ type Forwarder struct {
 	opened    atomic.Pointer[objstore.Store]
 	wasUsed   atomic.Bool // the store may have staged objects
 	gatherer  gatherer
+	started   time.Time // the zero of [Forwarder.Clock]
+	freezes   freezes
 
 	life    context.Context
 	stop    context.CancelFunc
@@ -72,8 +75,11 @@ func New(o Options) *Forwarder {
 		formatter: kmsg.NewRequestFormatter(kmsg.FormatterClientID(fmt.Sprintf("%s%d,rack=%s", auth.NodeClientID, o.Node, o.Rack))),
 	}
 	f.gatherer.forwarder = f
+	f.started = time.Now()
+	f.freezes.ranAt = f.started
 	f.life, f.stop = context.WithCancel(context.Background())
 	f.running.Go(f.clean)
+	f.running.Go(f.watchFreezes)
 	return f
 }
 

@@ -40,6 +40,8 @@ type upstream struct {
 
 	conn        net.Conn // set before the first request is in sent
 	correlation int32    // the writer's
+	// leaderStarted is the latest time at which the leader's clock can have shown 0. It stays nil with a leader of release 0.10.0.
+	leaderStarted atomic.Pointer[time.Time]
 
 	unfinished atomic.Int32
 	finishedAt atomic.Int64 // ns since 1970
@@ -49,6 +51,7 @@ type upstream struct {
 type request struct {
 	backend.Forward
 	ctx         context.Context
+	deadline    time.Time
 	group       *group
 	offset      int   // of its first batch in the group
 	lengths     []int // of its batches
@@ -78,7 +81,7 @@ func (u *upstream) Send(ctx context.Context, f backend.Forward) (<-chan *kmsg.Pr
 	if u.ctx.Err() != nil {
 		return nil, context.Cause(u.ctx)
 	}
-	r := &request{Forward: f, ctx: ctx, response: make(chan *kmsg.ProduceResponse, 1)}
+	r := &request{Forward: f, ctx: ctx, deadline: u.forwarder.freezes.deadlineOf(f), response: make(chan *kmsg.ProduceResponse, 1)}
 	if f.Unanswered {
 		r.ctx = context.WithoutCancel(ctx)
 	}
@@ -89,7 +92,7 @@ func (u *upstream) Send(ctx context.Context, f backend.Forward) (<-chan *kmsg.Pr
 		size += len(p.Records)
 		p.Records = nil
 	}
-	wait, cancel := context.WithDeadline(ctx, f.Deadline)
+	wait, cancel := context.WithDeadline(ctx, r.deadline)
 	defer cancel()
 	r.size = size
 	r.memory = u.forwarder.memory.Share(int64(size))
@@ -134,11 +137,11 @@ func (u *upstream) writeRequests() {
 }
 
 func (u *upstream) write(r *request) error {
-	ctx, cancel := context.WithDeadline(r.ctx, r.Deadline)
+	ctx, cancel := context.WithDeadline(r.ctx, r.deadline)
 	defer cancel()
 	defer context.AfterFunc(u.ctx, cancel)()
 	if u.conn == nil && u.ctx.Err() == nil {
-		if err := u.dial(ctx); err != nil {
+		if err := u.dial(ctx, r.deadline); err != nil {
 			return err
 		}
 	}
@@ -151,31 +154,46 @@ func (u *upstream) write(r *request) error {
 		return err
 	}
 	r.fillIn()
+	if started := u.leaderStarted.Load(); started != nil {
+		r.Request.UnknownTags.Set(kafkaext.DeadlineTag, encodeReading(r.deadline.Sub(*started)))
+	}
+	return u.transmit(r)
+}
+
+func (u *upstream) transmit(r *request) error {
 	u.correlation++
 	r.correlation = u.correlation
 	frame := u.forwarder.formatter.AppendRequest(nil, r.Request, r.correlation)
-	if err := u.conn.SetWriteDeadline(r.Deadline); err != nil {
+	if err := u.conn.SetWriteDeadline(r.deadline); err != nil {
 		return err
 	}
 	_, err := u.conn.Write(frame)
 	return err
 }
 
-func (u *upstream) dial(ctx context.Context) error {
+// dial also reads the leader's clock, with a request that has no batches.
+func (u *upstream) dial(ctx context.Context, deadline time.Time) error {
 	conn, err := u.forwarder.o.Dial(ctx, u.leader)
 	if err != nil {
 		return err
 	}
 	u.conn = conn
 	context.AfterFunc(u.ctx, func() { _ = conn.Close() })
-	return nil
+	empty := &request{deadline: deadline}
+	empty.Request = &kmsg.ProduceRequest{Version: backend.FirstTaggedProduce, Acks: -1}
+	empty.Request.UnknownTags.Set(kafkaext.ForwardedTag, []byte{0})
+	if err := u.transmit(empty); err != nil {
+		return err
+	}
+	_, err = u.read(empty, deadline)
+	return err
 }
 
 // fillIn gives each partition its batch, or the place of it.
 func (r *request) fillIn() {
 	g, offset := r.group, r.offset
 	r.isStaged = g.isStored
-	r.Request.TimeoutMillis = int32(time.Until(r.Deadline).Milliseconds())
+	r.Request.TimeoutMillis = int32(time.Until(r.deadline).Milliseconds())
 	for i, p := range partitionsOf(r.Request) {
 		if r.isStaged {
 			at := place{object: g.object, size: uint64(len(g.data)), offset: uint64(offset), length: uint64(r.lengths[i])}
@@ -190,7 +208,7 @@ func (r *request) fillIn() {
 func (u *upstream) readAnswers() {
 	defer u.fail(errClosed)
 	for r := range u.sent {
-		resp, err := u.read(r)
+		resp, err := u.read(r, r.deadline.Add(answerGrace))
 		if err != nil && r.isStaged && u.ctx.Err() == nil {
 			u.forwarder.gatherer.pause() // the leader may be unable to read the object
 		}
@@ -205,8 +223,8 @@ func (u *upstream) readAnswers() {
 	}
 }
 
-func (u *upstream) read(r *request) (*kmsg.ProduceResponse, error) {
-	if err := cmp.Or(u.ctx.Err(), u.conn.SetReadDeadline(r.Deadline.Add(answerGrace))); err != nil {
+func (u *upstream) read(r *request, deadline time.Time) (*kmsg.ProduceResponse, error) {
+	if err := cmp.Or(u.ctx.Err(), u.conn.SetReadDeadline(deadline)); err != nil {
 		return nil, err
 	}
 	var header [9]byte // size, correlation id, and no tagged fields
@@ -222,7 +240,13 @@ func (u *upstream) read(r *request) (*kmsg.ProduceResponse, error) {
 		return nil, err
 	}
 	resp := &kmsg.ProduceResponse{Version: r.Request.Version}
-	return resp, resp.ReadFrom(body.Bytes())
+	if err := resp.ReadFrom(body.Bytes()); err != nil {
+		return nil, err
+	}
+	if elapsed, isValid := decodeReading(backend.Tagged(&resp.UnknownTags, kafkaext.DeadlineTag)); isValid {
+		u.leaderStarted.Store(new(time.Now().Add(-elapsed)))
+	}
+	return resp, nil
 }
 
 func firstRefusal(resp *kmsg.ProduceResponse) error {
