@@ -2,7 +2,6 @@ package mirrorstate
 
 import (
 	"context"
-	"errors"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
@@ -28,21 +27,19 @@ func (p *ProducerIDs) MayCollide(id int64) bool { return id < p.From || id >= p.
 // ReserveProducerIDs returns the reserved ids, which the first call sets aside. There are none if this cluster's ids are above
 // Kafka's already, since nothing says which lower ones it has used.
 func ReserveProducerIDs(ctx context.Context, log *meta.Log) (*ProducerIDs, error) {
-	for {
-		if ids, err := get[ProducerIDs](log.View(), producerIDsKey, ""); ids != nil || err != nil {
-			return ids, err
-		}
-		view := log.View()
-		if err := log.DoAll(ctx, view.InheritIDs(reservedIDs)...); err != nil {
-			return nil, err
-		}
-		counted := int64(view.CountedProducerIDs())
-		ids := &ProducerIDs{From: counted, To: max(counted, reservedIDs)}
-		if ids.From == 1 { // Kafka begins with 0, and this cluster with 1
-			ids.From = 0
-		}
-		if err := jobrecord.Save(ctx, log, producerIDsKey, ids, ErrChanged); !errors.Is(err, ErrChanged) {
-			return ids, err
-		}
+	view := log.View()
+	if ids, err := get[ProducerIDs](view, producerIDsKey, ""); ids != nil || err != nil {
+		return ids, err
 	}
+	counted := int64(view.CountedProducerIDs())
+	ids := &ProducerIDs{From: counted, To: max(counted, reservedIDs)}
+	if ids.From == 1 { // Kafka begins with 0, and this cluster with 1
+		ids.From = 0
+	}
+	// These few commands are one entry. A later call could not tell the range, since it would find the ids raised.
+	record := meta.CasKv{Key: producerIDsKey, Value: jobrecord.Encode(ids)}
+	if err := log.DoAll(ctx, append(view.InheritIDs(reservedIDs), record)...); err != nil {
+		return nil, err
+	}
+	return get[ProducerIDs](log.View(), producerIDsKey, "")
 }
