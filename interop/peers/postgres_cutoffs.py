@@ -105,7 +105,7 @@ class Link:
         """The fault comes some seconds after a statement and so many bytes of its data, or all of them, have been passed on."""
         self.statement, self.after_bytes, self.delay, self.fault = statement, after_bytes, delay, fault
         self.timer: threading.Timer | None = None
-        self.has_sent_all = False  # when the fault came
+        self.has_sent_all = False  # of that statement; a killed client may have left the rest in its socket
 
     def accept(self) -> None:
         with suppress(OSError):
@@ -128,6 +128,8 @@ class Link:
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := source.recv(1 << 16):
                 sink.sendall(data)
+                if sent is not None and copy_done in data:
+                    self.has_sent_all = True
                 if not is_from_client or not self.fault or self.timer:
                     continue
                 if sent is None and self.statement in data.lower():
