@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -273,6 +274,32 @@ func TestTheOldTableFollowsTrimsOfAMovedPartitionAndFailsWithoutIt(t *testing.T)
 		require.NoError(t, r.node.Catalog.DropPartition(r.ctx, r.table(), "day=2"))
 		r.node.Pass(time.Minute)
 		require.ErrorIs(t, r.readError(old), logtablet.ErrMovedAndDropped)
+	})
+}
+
+// completeLake has all rows of every bucket.
+type completeLake struct{}
+
+func (completeLake) End(context.Context, meta.BucketID) (int64, error) { return math.MaxInt64, nil }
+
+func TestMovedRowsLeaveTheLogForALakeOnlyAfterTheOldTableHasExpired(t *testing.T) {
+	run(t, dayAndN, byDay(), func(t *testing.T, r *rig) {
+		r.node.Lake = completeLake{}
+		r.node.Restart()
+		r.connectTables()
+		r.interrupt()
+		r.write(dayAndN, "[1,1] [2,2] [2,3]")
+		old, _ := r.change("", "[1,1]")
+		_, err := r.node.Catalog.Alter(r.ctx, r.table(), protocol.Alteration{Lake: new(true), LogRetentionMs: new(time.Minute.Milliseconds())}, nil)
+		require.NoError(t, err)
+		r.write(dayAndN, "[2,4]") // which opens the bucket
+		r.node.Pass(time.Hour)
+		require.Equal(t, "[1,1] [2,2] [2,3]", r.rowsOf(old))
+
+		r.node.Jump(defaultKeepOld)
+		r.node.Pass(time.Hour)
+		moved, _ := r.table().PartitionOf("day=2")
+		require.EqualValues(t, 3, r.node.Meta.View().LogStart(meta.BucketID{Table: r.table().ID, Partition: moved.ID}))
 	})
 }
 

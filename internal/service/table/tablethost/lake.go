@@ -88,10 +88,15 @@ func (rt *retainer) trimLog(ctx context.Context, id meta.BucketID, log *logtable
 	return log.Trim(ctx, offset)
 }
 
+// mayEvict reports whether rows may leave a bucket's log for the lake.
+func (rt *retainer) mayEvict(id meta.BucketID, r logtablet.Retention) bool {
+	return r.CopyAge > 0 && rt.o.Lake != nil && !rt.servesOldTable(id)
+}
+
 // evictCopied trims the log of rows that the lake has and that are older than the log retention. Held rows stay, since
 // [Host.BytesFrom] could not count them in the lake.
 func (rt *retainer) evictCopied(ctx context.Context, id meta.BucketID, log *logtablet.Tablet, r logtablet.Retention) error {
-	if r.CopyAge <= 0 || rt.o.Lake == nil {
+	if !rt.mayEvict(id, r) {
 		return nil
 	}
 	offset, err := log.RetentionOffset(ctx, logtablet.Retention{Age: r.CopyAge})
@@ -172,7 +177,7 @@ func (rt *retainer) hasCopiedRows(ctx context.Context, id meta.BucketID, s logta
 	if e, err := ExtentOf(rt.o.Meta.View(), id); err == nil && e.Start > s.LogStart {
 		return true
 	}
-	if now := rt.o.Now(); r.CopyAge <= 0 || rt.o.Lake == nil || s.OldestMs(now) >= now.Add(-r.CopyAge).UnixMilli() {
+	if now := rt.o.Now(); !rt.mayEvict(id, r) || s.OldestMs(now) >= now.Add(-r.CopyAge).UnixMilli() {
 		return false
 	}
 	end, err := rt.o.Lake.End(ctx, id) // the lake's rounds report the error

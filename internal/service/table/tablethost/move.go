@@ -73,6 +73,24 @@ func (op *opener) moved(id meta.BucketID) *logtablet.Moved {
 	return &logtablet.Moved{Stream: moved.Stream, Start: func() int64 { return op.o.Meta.View().LogStart(id) }}
 }
 
+// servesOldTable reports whether an old table may still read a bucket's stream. It would not find those rows in the bucket's lake.
+func (rt *retainer) servesOldTable(id meta.BucketID) bool {
+	view := rt.o.Meta.View()
+	if view.InheritedEnd(id) == 0 {
+		return false
+	}
+	t, err := rt.o.Catalog.ByID(id.Table)
+	if err != nil || t.Lifecycle.Phase == tablecatalog.Retired { // which no longer names its predecessors
+		return true
+	}
+	for _, p := range t.Lifecycle.Predecessors {
+		if _, exists := view.TableByID(meta.TableID(p.ID)); exists {
+			return true
+		}
+	}
+	return false
+}
+
 // keepsMovedRows reports whether a bucket has rows in a stream that was moved. If that stream is gone, they count until they expire.
 func (ss *storedState) keepsMovedRows(view *meta.State, id meta.BucketID, end int64) bool {
 	moved, isMoved := view.Moved(id)
