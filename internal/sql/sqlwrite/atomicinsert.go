@@ -87,7 +87,7 @@ func (w *atomicInsert) repeatedKey(key string) error {
 }
 
 func (w *atomicInsert) storeOrRestart() error {
-	err := w.store(w.repeatedKey)
+	err := w.service.conflictIfReplaced(w.table, w.store(w.repeatedKey))
 	if !isConflict(err) || lockingLoad(w.ctx) != nil { // then the attempt as a whole is repeated
 		return err
 	}
@@ -102,7 +102,7 @@ func (w *atomicInsert) storeOrRestart() error {
 
 // restart gives the rows to a new statement for the table as it is now, or for its successor. That converts and checks them again.
 func (w *atomicInsert) restart(ctx context.Context) error {
-	t, err := w.service.successor(w.table.ID)
+	t, err := w.service.successor(w.table)
 	if err != nil {
 		return err
 	}
@@ -126,5 +126,5 @@ func (w *atomicInsert) restart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return next.store(next.repeatedKey)
+	return w.service.conflictIfReplaced(t, next.store(next.repeatedKey))
 }

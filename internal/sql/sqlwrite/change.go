@@ -260,6 +260,7 @@ func (c *change) Finish(cause error) (int64, error) {
 	default:
 		err = w.store(c.repeatedKey)
 	}
+	err = w.service.conflictIfReplaced(w.table, err)
 	if err != nil && !MayHaveChanged(err) {
 		err = failure(err, noRowChanged, false)
 	}

@@ -381,6 +381,27 @@ func TestALoadIsNotCommittedWhileItsTableIsPausedAndThenGoesToTheSuccessor(t *te
 	}
 }
 
+func TestAWaitingStatementGoesToTheSuccessorAlsoIfTheOldTableIsDropped(t *testing.T) {
+	for _, options := range []protocol.Options{partitioned, {}} {
+		withTables(t, func(t *testing.T, r *rig) {
+			old := r.create(options)
+			next, err := r.node.Catalog.Create(r.ctx, "next", old.Newest().Schema, options)
+			require.NoError(t, err)
+			r.setPhase(tablecatalog.Draining)
+			result := r.newProcess(func() error { return nil }).start(r, threeRows)
+			r.pass(time.Second)
+
+			var change tablecatalog.Change
+			change.Command.Drop = []meta.DropTable{{Table: old.ID}}
+			change.Set(next, old.Name, tablecatalog.Lifecycle{Predecessors: []protocol.Predecessor{{ID: uint64(old.ID), Source: 1}}})
+			require.NoError(t, r.node.Catalog.Commit(r.ctx, &change))
+			require.NoError(t, <-result)
+			require.Equal(t, allThree, r.rows("t"))
+			r.requireNoLoad()
+		})
+	}
+}
+
 func TestASwapWaitsForACommittedLoad(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		old := r.create(partitioned)

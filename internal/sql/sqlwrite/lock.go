@@ -3,6 +3,7 @@ package sqlwrite
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const (
@@ -25,7 +27,7 @@ const (
 
 // conflictError says that a statement has stored nothing, because a table or its rows have changed since it read them.
 type conflictError struct {
-	table meta.TableID
+	table *tablecatalog.Table
 	err   error
 }
 
@@ -36,7 +38,7 @@ func (e *conflictError) Unwrap() error { return e.err }
 // conflict has a kind whose reason also reaches the Python package, which then runs its statement again.
 func conflict(t *tablecatalog.Table) error {
 	err := tableservice.Errorf(tableservice.Precondition, "table %q was changed while the statement ran; run it again", t.Name)
-	return &conflictError{table: t.ID, err: flightrpc.WithReasons(err, flightrpc.Reason{Code: flightrpc.ReasonConflict})}
+	return &conflictError{table: t, err: flightrpc.WithReasons(err, flightrpc.Reason{Code: flightrpc.ReasonConflict})}
 }
 
 func isConflict(err error) bool {
@@ -72,8 +74,8 @@ func (s *Service) retryAfter(ctx context.Context, err error, attempt func(contex
 
 type lockKey struct{}
 
-func (s *Service) attemptLocked(ctx context.Context, id meta.TableID, attempt func(context.Context) error) error {
-	t, err := s.successor(id)
+func (s *Service) attemptLocked(ctx context.Context, former *tablecatalog.Table, attempt func(context.Context) error) error {
+	t, err := s.successor(former)
 	if isMissing(err) { // the attempt finds the table that has its name, if there is one
 		return attempt(ctx)
 	}
@@ -103,13 +105,30 @@ func lockingLoad(ctx context.Context) *load {
 	return l
 }
 
-// successor returns the table with an id or, if that was replaced, the one that has its name now.
-func (s *Service) successor(id meta.TableID) (*tablecatalog.Table, error) {
-	t, err := s.o.Catalog.ByID(id)
+// successor returns a table as it is now or, if it was replaced, the one that has its name.
+func (s *Service) successor(former *tablecatalog.Table) (*tablecatalog.Table, error) {
+	t, err := s.o.Catalog.ByID(former.ID)
+	if isMissing(err) { // an old table may be dropped at once
+		isFormer := func(p protocol.Predecessor) bool { return p.ID == uint64(former.ID) }
+		if next, _ := s.o.Catalog.Table(former.Name); next != nil && slices.ContainsFunc(next.Lifecycle.Predecessors, isFormer) {
+			return next, nil
+		}
+	}
 	if err != nil || t.Lifecycle.Phase != tablecatalog.Retired {
 		return t, err
 	}
 	return s.o.Catalog.Table(t.Lifecycle.Owner)
+}
+
+// conflictIfReplaced returns err, unless that says of a replaced table that it is missing.
+func (s *Service) conflictIfReplaced(t *tablecatalog.Table, err error) error {
+	if !isMissing(err) || MayHaveChanged(err) {
+		return err
+	}
+	if next, _ := s.successor(t); next == nil || next.ID == t.ID {
+		return err
+	}
+	return conflict(t)
 }
 
 // lock returns once the load holds the lock of its target, if the cluster has locks.
