@@ -75,3 +75,21 @@ func (a *attempt) addMove(swap *tablecatalog.Change, old *tablecatalog.Table) er
 	}
 	return nil
 }
+
+// hasRowsOfEarlier reports whether a table has a stream that an earlier one still reads. That one may be kept for longer.
+func (s *Service) hasRowsOfEarlier(t *tablecatalog.Table) bool {
+	view := s.o.Meta.View()
+	for other := range view.Tables() {
+		earlier, err := s.o.Catalog.ByID(other.ID)
+		if err != nil || earlier.Lifecycle.Phase != tablecatalog.Retired || earlier.Lifecycle.Owner != t.Lifecycle.Owner {
+			continue
+		}
+		for b := range bucketsOf(earlier) {
+			moved, isMoved := view.Moved(b.id)
+			if owner, exists := view.BucketOf(moved.Stream); isMoved && exists && owner.Table == t.ID {
+				return true
+			}
+		}
+	}
+	return false
+}

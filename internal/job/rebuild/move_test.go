@@ -282,6 +282,27 @@ type completeLake struct{}
 
 func (completeLake) End(context.Context, meta.BucketID) (int64, error) { return math.MaxInt64, nil }
 
+func TestAnOldTableOutlastsAnEarlierOneThatReadsItsStreams(t *testing.T) {
+	run(t, dayAndN, byDay(), func(t *testing.T, r *rig) {
+		r.write(dayAndN, "[1,1] [2,2] [2,3]")
+		earlier, _ := r.change("", "[1,1]")
+		request := protocol.RebuildTable{Named: protocol.Named{Name: r.table().Name}, Reshape: protocol.Reshape{Buckets: 2}}
+		request.KeepOldMs = minKeepOld.Milliseconds()
+		_, err := r.service.Start(r.ctx, request)
+		require.NoError(t, err)
+		later := r.done().OldTable
+		r.node.Pass(time.Hour)
+		require.Equal(t, "[1,1] [2,2] [2,3]", r.rowsOf(earlier))
+
+		r.node.Jump(defaultKeepOld)
+		r.node.Pass(time.Hour)
+		for _, name := range []string{earlier, later} {
+			_, err := r.node.Catalog.Table(name)
+			require.ErrorIs(t, err, tablecatalog.ErrNotFound)
+		}
+	})
+}
+
 func TestMovedRowsLeaveTheLogForALakeOnlyAfterTheOldTableHasExpired(t *testing.T) {
 	run(t, dayAndN, byDay(), func(t *testing.T, r *rig) {
 		r.node.Lake = completeLake{}

@@ -100,6 +100,9 @@ func (w *worker) mustKeep(old *tablecatalog.Table) bool {
 	if w.o.MayExpire != nil && !w.o.MayExpire() {
 		return true
 	}
+	if w.service.hasRowsOfEarlier(old) {
+		return true
+	}
 	isContinued := old.Keyed() || w.record.Copy != nil
 	return isContinued && w.o.IsHeld != nil && w.o.IsHeld(old.ID)
 }
