@@ -224,7 +224,7 @@ def await_marker(worker: subprocess.Popen[bytes], source: Source, ingestion: str
         assert worker.poll() is None, "Kafka Connect has ended"
         state = describe(ingestion)
         if advice := re.search(r"`(tidemark .*?)`", state.get("reason", "")):
-            columns = read(ingestion).column_names
+            columns = read(ingestion, stale=True).column_names
             if source.key not in columns or any(old in columns for old in source.renamed):  # the reason outlasts its cause for a moment
                 run(advice[1])
             return False

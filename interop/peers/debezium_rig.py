@@ -27,11 +27,13 @@ def tidemark(*args: str) -> str:
     return subprocess.run([TIDEMARK, *args], env=env, check=True, stdout=subprocess.PIPE, text=True, timeout=TIMEOUT).stdout
 
 
-def read(table: str) -> pa.Table:
+def read(table: str, stale: bool = False) -> pa.Table:
+    """Without stale, it fails while the table's ingestion waits for a person."""
+    aligned = pa.ipc.IpcReadOptions(ensure_alignment=pa.ipc.Alignment.DataTypeSpecific)
+    options = flight.FlightCallOptions(read_options=aligned, headers=[(b"tidemark-stale-reads", b"true")] if stale else [])
     with flight.connect(f"grpc://{FLIGHT}") as client:
-        info = client.get_flight_info(flight.FlightDescriptor.for_path(*table.split(".", 1)))
-        aligned = flight.FlightCallOptions(read_options=pa.ipc.IpcReadOptions(ensure_alignment=pa.ipc.Alignment.DataTypeSpecific))
-        return pa.concat_tables(client.do_get(e.ticket, aligned).read_all() for e in info.endpoints)
+        info = client.get_flight_info(flight.FlightDescriptor.for_path(*table.split(".", 1)), options)
+        return pa.concat_tables(client.do_get(e.ticket, options).read_all() for e in info.endpoints)
 
 
 def until(what: str, holds: Callable[[], bool]) -> None:

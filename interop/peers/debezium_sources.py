@@ -235,7 +235,7 @@ def check_stock(connector: str) -> Iterator[str]:
         return json.loads(tidemark("ingest", "describe", name, "--output", "json"))
 
     until(f"{name} names a command", lambda: "`" in state().get("reason", ""))
-    yield from differences(read(name).to_pylist(), [{"id": 1, "shop": "north"}])
+    yield from differences(read(name, stale=True).to_pylist(), [{"id": 1, "shop": "north"}])
     tidemark(*state()["reason"].split("`")[1].split()[1:])
     until(f"{name} goes on", lambda: state()["lag"] == 0)
     yield from differences((sorted(read(name)["shop"].to_pylist()), state()["errors"]), (["north", "south"], 0))
