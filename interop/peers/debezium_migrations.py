@@ -245,6 +245,8 @@ def follow(source: Source, ingestion: str, errors_before: int) -> None:
     for m in migrations:
         is_rename = any(name in source.renamed for name in m.get("dropped", []))
         for command in m.get("if_renamed" if is_rename else "if_dropped", []):
+            if "--drop" in command:  # which is refused while rejected events may have the column's values
+                tidemark("table", "drop", "--if-exists", f"{ingestion}_errors")
             run(command)
     new_errors = state["errors"] - errors_before
     if source.loses_large_value:
