@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
+	"math"
 	"os"
 	"regexp"
 	"runtime"
@@ -66,7 +67,8 @@ func (r row) run(rounds int) {
 		dir := must(os.MkdirTemp("", "libraries"))
 		work, floor := r.measure(dir)
 		check(os.RemoveAll(dir))
-		for i, value := range []float64{work.micros, floor.micros, work.micros / floor.micros, work.allocations} {
+		allocations := math.Round(10*work.allocations) / 10 // a few for a whole round are none for a batch
+		for i, value := range []float64{work.micros, floor.micros, work.micros / floor.micros, allocations} {
 			values[i] = append(values[i], value)
 			figure.Add(r.name, columns[i], value)
 		}
