@@ -34,19 +34,21 @@ type replicaSet struct {
 var compacted = map[string]string{"min.insync.replicas": "1", "cleanup.policy": "compact", "delete.retention.ms": "1000"}
 
 func withReplicas(t *testing.T, settings map[string]string, test func(*replicaSet)) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &replicaSet{T: t, disk: newDisk(t), role: Role{Replicas: []int32{0, 1, 2}}}
-		s.disk.settings = settings
-		defer func() {
-			s.disk.logs = s.logs[:]
-			require.NoError(t, s.disk.stop())
-		}()
-		for node := range int32(3) {
-			s.open(node)
-		}
-		s.elect(0, 0, 1, 2)
-		test(s)
-	})
+	synctest.Test(t, func(t *testing.T) { withReplicasInBubble(t, settings, test) })
+}
+
+func withReplicasInBubble(t *testing.T, settings map[string]string, test func(*replicaSet)) {
+	s := &replicaSet{T: t, disk: newDisk(t), role: Role{Replicas: []int32{0, 1, 2}}}
+	s.disk.settings = settings
+	defer func() {
+		s.disk.logs = s.logs[:]
+		require.NoError(t, s.disk.stop())
+	}()
+	for node := range int32(3) {
+		s.open(node)
+	}
+	s.elect(0, 0, 1, 2)
+	test(s)
 }
 
 // open has no checkpoint of the high watermark, as after a crash.
@@ -96,35 +98,44 @@ func (s *replicaSet) setInSync(nodes ...int32) {
 
 // fetch runs one fetch of a follower, and reports whether that had nothing left to do.
 func (s *replicaSet) fetch(node int32, maxBytes int) (done bool) {
+	done, err := s.fetchWith(node, maxBytes, func() {})
+	require.NoError(s, err)
+	return done
+}
+
+// fetchWith calls awaitAnswer before the follower applies the answer, and returns the follower's error.
+func (s *replicaSet) fetchWith(node int32, maxBytes int, awaitAnswer func()) (done bool, _ error) {
 	leader, follower := s.leader(), s.logs[node].Replica()
 	at, err := follower.Position(s.Context())
 	require.NoError(s, err)
 	if epoch, end := leader.EndOffsetForEpoch(at.LastEpoch); at.LastEpoch >= 0 && (epoch < at.LastEpoch || end < at.LogEnd) {
+		awaitAnswer()
 		_, err := follower.Truncate(at, epoch, end)
-		require.NoError(s, err)
-		return false
+		return false, err
 	}
 	require.NoError(s, leader.Replica().Fetched(at.LeaderEpoch, isr.Fetch{Node: node, Offset: at.LogEnd, LogStart: at.LogStart}))
 	read, err := leader.Replica().Read(s.Context(), at.LogEnd, maxBytes, true)
+	awaitAnswer()
 	if errors.Is(err, ErrOffsetOutOfRange) {
-		require.NoError(s, follower.Reset(at, read.Offsets.LogStart))
-		return false
+		return false, follower.Reset(at, read.Offsets.LogStart)
 	}
 	require.NoError(s, err)
 	records, err := read.Records.AppendTo(nil)
 	require.NoError(s, err)
 	read.Records.Release()
 	emptied, err := follower.Continue(at, read.Generation, read.Offsets.LogStart)
-	require.NoError(s, err)
+	if err != nil {
+		return false, err
+	}
 	if emptied {
 		require.NotContains(s, s.role.InSync, node)
 		s.emptied++
-		return false
+		return false, nil
 	}
 	var wakeups Wakeups
-	require.NoError(s, follower.Append(&wakeups, at, records, read.Offsets.HighWatermark, read.Offsets.LogStart))
+	err = follower.Append(&wakeups, at, records, read.Offsets.HighWatermark, read.Offsets.LogStart)
 	wakeups.Send()
-	return at.LogEnd == read.Offsets.LogEnd && at.LogStart == read.Offsets.LogStart
+	return at.LogEnd == read.Offsets.LogEnd && at.LogStart == read.Offsets.LogStart, err
 }
 
 // catchUp fetches until the nodes have the leader's log and its high watermark.

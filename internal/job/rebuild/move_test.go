@@ -282,15 +282,25 @@ type completeLake struct{}
 
 func (completeLake) End(context.Context, meta.BucketID) (int64, error) { return math.MaxInt64, nil }
 
+func (r *rig) addLake() {
+	_, err := r.node.Catalog.Alter(r.ctx, r.table(), protocol.Alteration{Lake: new(true), LogRetentionMs: new(time.Minute.Milliseconds())}, nil)
+	require.NoError(r.t, err)
+	r.write(dayAndN, "[2,4]") // which opens the bucket
+}
+
+func (r *rig) rebuildWithShortKeep() (old string) {
+	request := protocol.RebuildTable{Named: protocol.Named{Name: r.table().Name}, Reshape: protocol.Reshape{Buckets: 2}}
+	request.KeepOldMs = minKeepOld.Milliseconds()
+	_, err := r.service.Start(r.ctx, request)
+	require.NoError(r.t, err)
+	return r.done().OldTable
+}
+
 func TestAnOldTableOutlastsAnEarlierOneThatReadsItsStreams(t *testing.T) {
 	run(t, dayAndN, byDay(), func(t *testing.T, r *rig) {
 		r.write(dayAndN, "[1,1] [2,2] [2,3]")
 		earlier, _ := r.change("", "[1,1]")
-		request := protocol.RebuildTable{Named: protocol.Named{Name: r.table().Name}, Reshape: protocol.Reshape{Buckets: 2}}
-		request.KeepOldMs = minKeepOld.Milliseconds()
-		_, err := r.service.Start(r.ctx, request)
-		require.NoError(t, err)
-		later := r.done().OldTable
+		later := r.rebuildWithShortKeep()
 		r.node.Pass(time.Hour)
 		require.Equal(t, "[1,1] [2,2] [2,3]", r.rowsOf(earlier))
 
@@ -311,9 +321,7 @@ func TestMovedRowsLeaveTheLogForALakeOnlyAfterTheOldTableHasExpired(t *testing.T
 		r.interrupt()
 		r.write(dayAndN, "[1,1] [2,2] [2,3]")
 		old, _ := r.change("", "[1,1]")
-		_, err := r.node.Catalog.Alter(r.ctx, r.table(), protocol.Alteration{Lake: new(true), LogRetentionMs: new(time.Minute.Milliseconds())}, nil)
-		require.NoError(t, err)
-		r.write(dayAndN, "[2,4]") // which opens the bucket
+		r.addLake()
 		r.node.Pass(time.Hour)
 		require.Equal(t, "[1,1] [2,2] [2,3]", r.rowsOf(old))
 

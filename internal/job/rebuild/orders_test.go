@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -34,8 +35,8 @@ func TestEveryOrderOfAMoveOfPartitionsAWriterAndATakeover(t *testing.T) {
 			require.NoError(w.T, err)
 			leader.stop()
 			leader.startChanges(leader.plannedChanges("", "[1,1]"))
-			first = leader.connect(w.Backend("A", metadata.Join()))
-			second = leader.connect(w.Backend("B", metadata.Join()))
+			first = leader.connect(w.OpenLog("A", metadata))
+			second = leader.connect(w.OpenLog("B", metadata))
 		})
 		writer := &client{rig: leader, table: old, batches: []string{"[2,4]", "[2,5]"}}
 		w.Step("A", "copies and swaps", func(ctx context.Context) { first.own(ctx, old.ID) })
@@ -65,11 +66,84 @@ func TestEveryOrderOfAMoveOfPartitionsAWriterAndATakeover(t *testing.T) {
 	})
 }
 
+// The table that got the moved stream is replaced in turn, or gets a lake. Either could take the rows from the first old table.
+func TestEveryOrderOfTheExpiryOfAnOldTableThatReadsAMovedStream(t *testing.T) {
+	for name, endanger := range map[string]func(*rig){"rebuild": func(r *rig) { r.rebuildWithShortKeep() }, "lake": (*rig).addLake} {
+		t.Run(name, func(t *testing.T) {
+			orders.Explore(t, orders.Bound{Faults: sweep.Count(0, 2), Samples: 10}, func(w *orders.World) {
+				metadata := metatest.NewMemory("test")
+				n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), mem.New())
+				n.Lake = completeLake{}
+				n.Restart()
+				leader := newRig(w.T, n, dayAndN, byDay())
+				leader.write(dayAndN, "[1,1] [2,2] [2,3]")
+				old, _ := leader.change("", "[1,1]")
+				endanger(leader)
+				leader.stop()
+				expire := func(process string, later time.Duration) {
+					owner := leader.connect(w.OpenLog(process, metadata))
+					w.Step(process, "drops what has expired", func(context.Context) {
+						n.Jump(later)
+						owner.startService()
+						defer owner.stop()
+						owner.pass(10 * time.Second) // also for a round of the leader's retention
+						if _, err := n.Catalog.Table(old); err == nil && leader.rowsOf(old) != "[1,1] [2,2] [2,3]" {
+							w.Failf("the old table has %s", leader.rowsOf(old))
+						}
+					})
+				}
+				expire("A", time.Hour)
+				expire("B", defaultKeepOld)
+				expire("C", 0)
+				w.Settle()
+				if left := n.Catalog.Names(""); len(left) > 1 && !w.HasSchedule() {
+					w.Failf("without a fault, the tables are %v", left)
+				}
+			})
+		})
+	}
+}
+
+// The job's hold is a key, which each owner reads from its own copy of the metadata.
+func TestEveryOrderOfTheExpiryOfAnOldTableThatAJobHolds(t *testing.T) {
+	const hold = "hold"
+	isHeld := func(log *meta.Log) bool {
+		_, exists := log.View().Get(hold)
+		return exists
+	}
+	orders.Explore(t, orders.Bound{Faults: sweep.Count(0, 2), Samples: 10}, func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), mem.New())
+		leader := newRig(w.T, n, dayAndN, protocol.Options{PrimaryKey: []string{"n"}})
+		old := leader.rebuildWithShortKeep()
+		leader.stop()
+		require.NoError(w.T, n.Meta.DoAll(leader.ctx, meta.PutKv{Key: hold, Value: []byte("unread")}))
+		n.Jump(time.Hour)
+		expire := func(process string) {
+			owner := leader.connect(w.OpenLog(process, metadata))
+			owner.isHeld = func(meta.TableID) bool { return isHeld(owner.meta) }
+			w.Step(process, "drops what has expired", func(context.Context) {
+				owner.startService()
+				defer owner.stop()
+				owner.pass(time.Second)
+				if _, err := n.Catalog.Table(old); err != nil && isHeld(n.Meta) {
+					w.Failf("the old table is held: %v", err)
+				}
+			})
+		}
+		expire("A")
+		job := w.OpenLog("J", metadata)
+		w.Step("J", "passes the old table", func(ctx context.Context) { _ = job.DoAll(ctx, meta.DeleteKv{Key: hold}) }) // the hold may stay
+		expire("B")
+		w.Settle()
+		if left := n.Catalog.Names(""); len(left) > 1 && !w.HasSchedule() {
+			w.Failf("without a fault, the tables are %v", left)
+		}
+	})
+}
+
 // connect returns another process that rebuilds the rig's table. The buckets' leader first applies its commands, as it does for a peer.
-func (r *rig) connect(backend meta.Backend) *rig {
-	log, err := meta.Open(r.ctx, backend, meta.Options{Node: hosttest.NodeID})
-	require.NoError(r.t, err)
-	r.t.Cleanup(func() { _, _ = log.Close(), backend.Close() })
+func (r *rig) connect(log *meta.Log) *rig {
 	log.AfterPropose(func(ctx context.Context, _ *meta.State, _ []meta.Command) error { return r.node.Meta.CatchUp(ctx) })
 	other := *r
 	other.meta = log

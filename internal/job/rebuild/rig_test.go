@@ -43,6 +43,7 @@ type rig struct {
 	catalog     *tablecatalog.Catalog
 	memoryBytes int64
 	sortDir     string
+	isHeld      func(meta.TableID) bool
 }
 
 // hooks stands for the ingestions, and lets a test act at the steps of a swap.
@@ -126,7 +127,7 @@ func (r *rig) startService() {
 		Env: tablejob.Env{
 			NodeID: hosttest.NodeID, Meta: r.meta, Catalog: r.catalog, Tables: r.tables, Now: r.node.Now, Log: slog.New(slog.DiscardHandler),
 		},
-		MemoryBytes: cmp.Or(r.memoryBytes, 256), SortDir: r.sortDir,
+		MemoryBytes: cmp.Or(r.memoryBytes, 256), SortDir: r.sortDir, IsHeld: r.isHeld,
 		Store: func(context.Context) (objstore.Store, error) { return r.node.Objects(), nil },
 	})
 	s.AddFiller(Ingestion, r.hooks)

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
 	"github.com/tidemark-io/tidemark/objstore/mem"
@@ -29,8 +30,8 @@ func TestEveryOrderOfALoadAndItsTakeover(t *testing.T) {
 			n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), w.Store("A", mem.New()))
 			leader = newRig(w.T, n, n.Meta, n.Catalog)
 			leader.create(protocol.Options{Buckets: 2, BucketKey: []string{"id"}})
-			first = leader.connect(w.Backend("A", metadata.Join()))
-			second = leader.connect(w.Backend("B", metadata.Join()))
+			first = leader.connect(w.OpenLog("A", metadata))
+			second = leader.connect(w.OpenLog("B", metadata))
 		})
 		var answer error
 		w.Step("A", "inserts into two buckets", func(ctx context.Context) {
@@ -63,8 +64,8 @@ func TestEveryOrderOfAnUpdateAClientsWriteAndATakeover(t *testing.T) {
 			n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), w.Store("A", mem.New()))
 			leader = newRig(w.T, n, n.Meta, n.Catalog)
 			leader.createNoted(protocol.Options{PrimaryKey: []string{"id"}, Buckets: 2})
-			first = leader.connect(w.Backend("A", metadata.Join()))
-			second = leader.connect(w.Backend("B", metadata.Join()))
+			first = leader.connect(w.OpenLog("A", metadata))
+			second = leader.connect(w.OpenLog("B", metadata))
 		})
 		var answer, written error
 		w.Step("A", "updates rows of two buckets", func(ctx context.Context) {
@@ -91,6 +92,84 @@ func TestEveryOrderOfAnUpdateAClientsWriteAndATakeover(t *testing.T) {
 	})
 }
 
+// B replaces the table with an empty one, in the steps of a rebuild.
+func TestEveryOrderOfALoadAndASwapWhoseOldTableIsDropped(t *testing.T) {
+	orders.Explore(t, orders.DefaultBound(), func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), mem.New())
+		leader := newRig(w.T, n, n.Meta, n.Catalog)
+		options := protocol.Options{Buckets: 2, BucketKey: []string{"id"}}
+		old := leader.create(options)
+		next, err := n.Catalog.Create(leader.ctx, "next", old.Newest().Schema, options)
+		require.NoError(w.T, err)
+		writer := leader.connect(w.OpenLog("A", metadata))
+		var answer error
+		var stored []string
+		w.Step("A", "inserts into two buckets", func(ctx context.Context) {
+			_, answer = writer.service.Run(ctx, Parse(threeRows, true), writer.session)
+		})
+		w.Step("B", "pauses the table", func(context.Context) { leader.setPhase(tablecatalog.Draining) })
+		w.Step("B", "waits for a committed load, and swaps", func(ctx context.Context) {
+			require.NoError(w.T, leader.service.o.Tables.Writes.DrainWrites(ctx, old.ID))
+			stored = leader.rows("t")
+			leader.replace(leader.table(), next, nil)
+		})
+		w.Step("B", "drops the old table", func(ctx context.Context) {
+			retired, err := n.Catalog.ByID(old.ID)
+			require.NoError(w.T, err)
+			require.NoError(w.T, n.Catalog.Drop(ctx, retired))
+		})
+		w.Settle()
+		leader.takeOver(leader.ctx)
+		stored = append(stored, leader.rows("t")...)
+		switch hasAll := slices.Equal(stored, allThree); {
+		case isMissing(answer), !hasAll && len(stored) > 0, !hasAll && answer == nil, hasAll && answer != nil && !MayHaveChanged(answer):
+			w.Failf("both tables got %v, with the answer %v", stored, answer)
+		}
+	})
+}
+
+// A and B are processes of another node than the buckets' leader.
+func TestEveryOrderOfAStartThatDropsTemporaryTablesAndASuccessor(t *testing.T) {
+	const node = hosttest.NodeID + 1
+	orders.Explore(t, orders.DefaultBound(), func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), mem.New())
+		leader := newRig(w.T, n, n.Meta, n.Catalog)
+		start := func(log *meta.Log, incarnation byte) (_ *Service, database string) {
+			registered, err := n.Meta.Do(leader.ctx, meta.RegisterNode{Node: node, ExpectedEpoch: -1, Incarnation: [16]byte{incarnation}})
+			require.NoError(w.T, err)
+			o := leader.connect(log).service.o
+			o.NodeID, o.Names = node, nil
+			o.NodeEpoch = func() int64 { return int64(registered.ID) }
+			s := New(o)
+			tables, err := s.OpenTemporary(nil)
+			require.NoError(w.T, err)
+			require.NoError(w.T, n.Catalog.CreateDatabase(leader.ctx, tables.Database))
+			return s, tables.Database
+		}
+		tidy := func(ctx context.Context, s *Service) error {
+			require.NoError(w.T, s.o.Meta.CatchUp(ctx))
+			return s.DropAbandoned(ctx, s.o.Meta.View())
+		}
+		start(w.OpenLog("ended", metadata), 1)
+		first, _ := start(w.OpenLog("A", metadata), 2)
+		w.Step("A", "drops the tables of an ended process", func(ctx context.Context) {
+			_ = w.Call(ctx, orders.Request{Process: "A", Operation: "start", Kinds: []orders.Kind{orders.Delay}}) // a delay does not fail
+			_ = tidy(ctx, first)                                                                                  // a later call repeats it
+		})
+		var second *Service
+		var open string
+		w.Step("B", "replaces A, and opens a session", func(context.Context) { second, open = start(w.OpenLog("B", metadata), 3) })
+		w.Step("A", "looks again", func(ctx context.Context) { _ = tidy(ctx, first) })
+		w.Settle()
+		w.Prepare("B drops the tables of both", func(ctx context.Context) { require.NoError(w.T, tidy(ctx, second)) })
+		if left := n.Catalog.DatabasesWithPrefix(n.Meta.View(), auth.TemporaryPrefix); !slices.Equal(left, []string{open}) {
+			w.Failf("the temporary databases are %v, and B's is %s", left, open)
+		}
+	})
+}
+
 func (r *rig) table() *tablecatalog.Table {
 	t, err := r.node.Catalog.Table("t")
 	require.NoError(r.t, err)
@@ -98,10 +177,7 @@ func (r *rig) table() *tablecatalog.Table {
 }
 
 // connect returns another process that writes to the rig's buckets. Their leader first applies its commands, as it does for a peer.
-func (r *rig) connect(backend meta.Backend) *rig {
-	log, err := meta.Open(r.ctx, backend, meta.Options{Node: hosttest.NodeID})
-	require.NoError(r.t, err)
-	r.t.Cleanup(func() { _, _ = log.Close(), backend.Close() })
+func (r *rig) connect(log *meta.Log) *rig {
 	log.AfterPropose(func(ctx context.Context, _ *meta.State, _ []meta.Command) error { return r.node.Meta.CatchUp(ctx) })
 	return newRig(r.t, r.node, log, tablecatalog.New(log, tablecatalog.Options{}))
 }

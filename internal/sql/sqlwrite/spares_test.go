@@ -123,8 +123,8 @@ func TestEveryOrderOfTwoLoadsThatShareATableAndTheirTakeover(t *testing.T) {
 			n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), w.Store("A", mem.New()))
 			leader = newRig(w.T, n, n.Meta, n.Catalog)
 			leader.create(protocol.Options{Buckets: 2, BucketKey: []string{"id"}})
-			first = leader.connect(w.Backend("A", metadata.Join()))
-			second = leader.connect(w.Backend("B", metadata.Join()))
+			first = leader.connect(w.OpenLog("A", metadata))
+			second = leader.connect(w.OpenLog("B", metadata))
 		})
 		var answers [3]error
 		w.Step("A", "inserts into two buckets three times", func(ctx context.Context) {

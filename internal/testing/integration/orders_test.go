@@ -117,6 +117,14 @@ func TestEveryOrderOfTheFirstStartsAfterARecovery(t *testing.T) {
 	})
 }
 
+func TestEveryOrderOfTheFirstStartsWithAnOutdatedRetention(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: "t", Replicas: []int32{1}, CommitsAlone: true}},
+		Before: []nodes.Action{nodes.Write("t"), nodes.Stop(1), nodes.Stop(2), nodes.Stop(3), nodes.RestoreMetadata("t")},
+		Steps:  []nodes.Action{nodes.Attempt(nodes.Start(1)), nodes.Start(2, 3), nodes.WithoutFaults(nodes.Wait(300 * time.Millisecond))},
+	})
+}
+
 func TestEveryOrderOfAReturnToALeaderWithALateEpochStart(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
 		Topics: topicOnAll(nodes.Plain),

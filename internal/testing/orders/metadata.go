@@ -6,7 +6,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 )
 
 // ChangeMetadata makes a request of a process that changes shared metadata. The error of a fault is [meta.ErrOutcomeUnknown]. After
@@ -35,6 +38,15 @@ func (w *World) Backend(process string, base meta.Backend) *Backend {
 	b := &Backend{Backend: base, world: w, process: process, notify: make(chan struct{}, 1), closed: make(chan struct{})}
 	go b.forwardNotifications()
 	return b
+}
+
+// OpenLog returns a process's own view of a metadata log, over a [World.Backend]. It is closed when the run ends.
+func (w *World) OpenLog(process string, metadata *metatest.Memory) *meta.Log {
+	backend := w.Backend(process, metadata.Join())
+	log, err := meta.Open(w.T.Context(), backend, meta.Options{Node: 1})
+	require.NoError(w.T, err)
+	w.Cleanup(func() { _, _ = log.Close(), backend.Close() })
+	return log
 }
 
 // Expire takes the process's liveness key and lease away, as after a pause. The process learns as little as it can: it is not

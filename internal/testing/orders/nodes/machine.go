@@ -135,6 +135,9 @@ func (p *process) config(disk *memfs.FS) node.Config {
 		config.DefaultReplicationFactor = 3
 		config.MirrorSecret = strings.Repeat("secret", 10)
 	}
+	if locked(m.cluster, func() bool { return m.cluster.isRecovered }) {
+		config.RetentionCheck = jobInterval
+	}
 	if p.cannotListen {
 		config.Kafka = append(config.Kafka, config.Kafka[0])
 	}

@@ -26,6 +26,22 @@ func Recover() Action {
 	}, "recovers the cluster without its disks")
 }
 
+// RestoreMetadata makes the metadata older than all disks, as a snapshot of etcd does, with a retention that would delete all records
+// of a topic. No node may run. The syncs of a node's position have faults from now on.
+func RestoreMetadata(topic string) Action {
+	return action(func(c *cluster) bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.isRecovered = true
+		t, _ := c.view.Topic(topic)
+		commands := []meta.Command{meta.SetTopicConfigs{ID: t.ID, ExpectedVersion: t.ConfigVersion, Configs: map[string]string{"retention.ms": "1"}}}
+		for _, m := range c.machines {
+			commands = append(commands, regression.SetPosition(m.id, 1), regression.Confirm(m.id, 1))
+		}
+		return c.appendLocked(commands...)
+	}, "restores metadata in which %s has a short retention", topic)
+}
+
 // markMetadata appends an entry with the effect of [regression.Mark].
 func (c *cluster) markMetadata() error {
 	tool := &process{machine: c.machine(1), life: c.life, serving: c.life}

@@ -122,7 +122,7 @@ type cluster struct {
 	accepted     map[int64]bool  // the offsets whose acceptance by the share group was confirmed
 	shareEpochs  map[int32]int32 // of the next request of the session at each node
 	rewoundTopic string          // has lost the records below groupOffset
-	isRecovered  bool            // by [Recover]
+	isRecovered  bool            // by [Recover] or [RestoreMetadata]
 	failures     map[string]bool
 	// sourceAnswers describes those that could have a fault.
 	sourceAnswers map[string]bool
