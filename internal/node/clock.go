@@ -71,7 +71,7 @@ type retentionHolds struct {
 }
 
 func (n *metaStage) holds() retentionHolds {
-	return retentionHolds{jobs: holds.New(n.meta, n.config.IngestHoldBytes), clock: n.clock, catalog: n.catalog}
+	return retentionHolds{jobs: holds.New(n.meta, n.security, n.config.IngestHoldBytes), clock: n.clock, catalog: n.catalog}
 }
 
 func (h retentionHolds) OfPartition(topic [16]byte, index int32) kafkalog.Hold {

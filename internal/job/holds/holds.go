@@ -1,6 +1,6 @@
 // Package holds keeps the records that an ingestion or a view has yet to read, and keeps those records from filling the disk.
 //
-// [Holds] tells retention by age and compaction what to keep. Limits of size, trims and purges do not ask it. Since a job that has
+// [Holds] tells retention by age, compaction and mirrors what to keep. Limits of size, trims and purges do not ask it. Since a job that has
 // stopped holds its source without end, [Guard] refuses the writers of that source before the disk is full.
 //
 // # Locks
@@ -13,6 +13,7 @@ import (
 	"math"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest"
+	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/job/view"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/changelogmap"
@@ -48,8 +49,10 @@ type Holds struct {
 }
 
 // New returns holds that keep up to ingestBytes of each partition for an ingestion. 0 is no limit, and a negative number keeps nothing.
-func New(log *meta.Log, ingestBytes int64) *Holds {
-	return &Holds{log: log, ingestions: ingest.NewPositions(log), views: view.NewPositions(log), ingestBytes: cmp.Or(ingestBytes, math.MaxInt64)}
+func New(log *meta.Log, identities tablejob.Identities, ingestBytes int64) *Holds {
+	return &Holds{
+		log: log, ingestions: ingest.NewPositions(log, identities), views: view.NewPositions(log), ingestBytes: cmp.Or(ingestBytes, math.MaxInt64),
+	}
 }
 
 // OfPartition returns the hold on a partition of a topic.

@@ -59,8 +59,7 @@ func (ds *definitions) checkFeedback(d *definition) error {
 }
 
 // withoutFeedback leaves out the members that would read what a pattern's members write, whether those exist already or are new.
-func (ds *definitions) withoutFeedback(pattern *definition, members []*definition) []*definition {
-	x := ds.index()
+func (x definitionIndex) withoutFeedback(pattern *definition, members []*definition) []*definition {
 	if !slices.ContainsFunc(members, func(m *definition) bool { return x.isChangelog(m.Topic) }) {
 		return members
 	}

@@ -1,21 +1,25 @@
 package ingest
 
 import (
+	"errors"
 	"maps"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 	"github.com/tidemark-io/tidemark/internal/service/registry/registrytest"
+	"github.com/tidemark-io/tidemark/internal/service/security"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func TestAnIngestionHoldsTheNewRecordsAtTheOffsetsOfLostOnes(t *testing.T) {
 	log := registrytest.Log(t, meta.NewestLevel)
-	positions := NewPositions(log)
+	positions := NewPositions(log, nil)
 	d := &definition{IngestionSpec: protocol.IngestionSpec{Name: "i"}, Source: 1, TopicID: meta.TopicID{1}}
 	heldAfter := func(commands ...meta.Command) int64 {
 		require.NoError(t, log.DoAll(t.Context(), commands...))
@@ -33,4 +37,42 @@ func TestAnIngestionHoldsTheNewRecordsAtTheOffsetsOfLostOnes(t *testing.T) {
 
 	d.Lost = map[int32]string{0: "has other records"}
 	require.Zero(t, heldAfter(jobrecord.Put(d.key(), d)), "a loss that no rewind explains")
+}
+
+// revocable gives every creator all rights, until it is revoked.
+type revocable struct{ isRevoked bool }
+
+func (*revocable) Identify(*auth.Session) security.Identity { return security.Identity{} }
+
+func (r *revocable) SessionOf(security.Identity) *auth.Session {
+	if !r.isRevoked {
+		return nil
+	}
+	return &auth.Session{Revoked: func() error { return errors.New("the user was deleted") }}
+}
+
+func TestAPatternHoldsATopicUntilItHasAMemberForIt(t *testing.T) {
+	log := registrytest.Log(t, meta.NewestLevel)
+	creator := &revocable{}
+	held := func(topic byte) map[string]int64 {
+		return maps.Collect(NewPositions(log, creator).In(meta.TopicID{topic}, 0))
+	}
+	pattern := &definition{IngestionSpec: protocol.IngestionSpec{Name: "p", Topics: "t.*", Table: "t_rows"}, Source: 1}
+	changelog := map[string]string{topicconfig.StorageName: string(topicconfig.StorageChangelog)}
+	require.NoError(t, log.DoAll(t.Context(), jobrecord.Put(pattern.key(), pattern),
+		meta.CreateTopic{ID: meta.TopicID{1}, Name: "t1", Partitions: 1},
+		meta.CreateTopic{ID: meta.TopicID{2}, Name: "other", Partitions: 1},
+		meta.CreateTopic{ID: meta.TopicID{3}, Name: "t_rows", Partitions: 1, Configs: changelog}))
+	require.Equal(t, map[string]int64{"p": 0}, held(1))
+	require.Empty(t, held(2))
+	require.Empty(t, held(3), "the changelog of its own table")
+
+	creator.isRevoked = true
+	require.Empty(t, held(1), "without the right to read")
+	creator.isRevoked = false
+
+	member := &definition{IngestionSpec: protocol.IngestionSpec{Name: "p:t1"}, Source: 2, TopicID: meta.TopicID{1}, Parent: &parent{Name: "p", Source: 1}}
+	saved := progress{Positions: []position{{Next: 5}}}
+	require.NoError(t, log.DoAll(t.Context(), jobrecord.Put(member.key(), member), jobrecord.Put(member.progressKey(), saved)))
+	require.Equal(t, map[string]int64{"p:t1": 5}, held(1))
 }

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"regexp"
 	"strings"
 	"sync"
 
@@ -17,6 +18,7 @@ type definitionIndex struct {
 	byTopic   map[meta.TopicID][]*definition
 	// byErrors is by [definition.errorsBase].
 	byErrors map[string][]*definition
+	patterns map[*definition]*regexp.Regexp
 }
 
 // indexCache keeps the latest index, so that only changed definitions are decoded again. A pattern can have thousands of members.
@@ -40,6 +42,7 @@ func (c *indexCache) of(log *meta.Log) definitionIndex {
 	x := definitionIndex{view: view, byName: map[string]*definition{}, byTable: map[string][]*definition{}, byErrors: map[string][]*definition{}}
 	x.byTopic = map[meta.TopicID][]*definition{}
 	x.byTableID = map[meta.TableID][]*definition{}
+	x.patterns = map[*definition]*regexp.Regexp{}
 	for key, kv := range view.List(definitionPrefix) {
 		name := strings.TrimPrefix(key, definitionPrefix)
 		d := previous.byName[name]
@@ -56,6 +59,10 @@ func (c *indexCache) of(log *meta.Log) definitionIndex {
 			x.byTableID[d.TableID] = append(x.byTableID[d.TableID], d)
 			x.byTopic[d.TopicID] = append(x.byTopic[d.TopicID], d)
 			x.byErrors[d.errorsBase()] = append(x.byErrors[d.errorsBase()], d)
+		} else if pattern := previous.patterns[d]; pattern != nil {
+			x.patterns[d] = pattern
+		} else if pattern, err := d.compilePattern(); err == nil {
+			x.patterns[d] = pattern
 		}
 	}
 	c.latest = x

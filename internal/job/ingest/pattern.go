@@ -107,21 +107,29 @@ func (ds *definitions) matches(ctx context.Context, d *definition) ([]*definitio
 	}
 	var members []*definition
 	for topic := range ds.o.Meta.View().Topics() {
-		match := pattern.FindStringSubmatchIndex(topic.Name)
-		if match == nil || topicview.InternalTopic(topic.Name) || !auth.Allowed(ctx, auth.Describe, auth.Topic(topic.Name)) {
-			continue
+		member := d.memberFor(pattern, topic)
+		if member != nil && auth.Allowed(ctx, auth.Describe, auth.Topic(topic.Name)) {
+			members = append(members, member)
 		}
-		member := &definition{
-			IngestionSpec: d.IngestionSpec, Creator: d.Creator, TopicID: topic.ID,
-			Parent: &parent{Name: d.Name, Source: d.Source, version: d.Version, isPaused: d.Paused},
-		}
-		member.Name = memberName(d.Name, topic.Name)
-		member.Topic = topic.Name
-		member.Topics = ""
-		member.Table = withOneDot(string(pattern.ExpandString(nil, d.Table, topic.Name, match)))
-		members = append(members, member)
 	}
-	return ds.withoutFeedback(d, members), nil
+	return ds.index().withoutFeedback(d, members), nil
+}
+
+// memberFor returns a new member, or nil if the topic does not match.
+func (d *definition) memberFor(pattern *regexp.Regexp, topic *meta.Topic) *definition {
+	match := pattern.FindStringSubmatchIndex(topic.Name)
+	if match == nil || topicview.InternalTopic(topic.Name) {
+		return nil
+	}
+	member := &definition{
+		IngestionSpec: d.IngestionSpec, Creator: d.Creator, TopicID: topic.ID,
+		Parent: &parent{Name: d.Name, Source: d.Source, version: d.Version, isPaused: d.Paused},
+	}
+	member.Name = memberName(d.Name, topic.Name)
+	member.Topic = topic.Name
+	member.Topics = ""
+	member.Table = withOneDot(string(pattern.ExpandString(nil, d.Table, topic.Name, match)))
+	return member
 }
 
 // wouldReturn reports whether a definition is a member that its pattern would create again.
@@ -131,7 +139,7 @@ func (ds *definitions) wouldReturn(d *definition) bool {
 		return false
 	}
 	pattern := x.byName[d.Parent.Name]
-	return pattern == nil || len(ds.withoutFeedback(pattern, []*definition{d})) > 0
+	return pattern == nil || len(x.withoutFeedback(pattern, []*definition{d})) > 0
 }
 
 // withOneDot makes a table's name of a topic's, in which only the first dot can separate a database. Two topics cannot differ

@@ -100,7 +100,7 @@ func (w *worker) Run(ctx context.Context) error {
 	tasks.Go(func() { w.keepSaving(ctx) })
 	tasks.Go(func() { w.job.Every(ctx, "measuring the lag", endsInterval, w.measureEnds) })
 	switch {
-	case w.def.Topics != "": // also during a pause, since only a member holds the records of a new topic
+	case w.def.Topics != "": // during a pause, its new members are paused too
 		w.job.Every(ctx, supervisor.Whole, checkInterval, w.followTopics)
 	case !w.def.Paused || w.def.isReplaying():
 		w.job.Retry(ctx, supervisor.Whole, func(ctx context.Context) error {
