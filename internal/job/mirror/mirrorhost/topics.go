@@ -239,6 +239,7 @@ func (p *pass) createTopic(ctx context.Context, source *kmsg.MetadataResponseTop
 	for index := range int32(len(source.Partitions)) {
 		end, _ := ends.Lookup(record.Name, index)
 		record.FirstEnds = append(record.FirstEnds, max(end.Offset, 0))
+		record.Track(p.host.options.Meta.View(), index)
 	}
 	if old != nil {
 		record.Version = old.Version

@@ -107,16 +107,17 @@ func (w *worker) pausePartition(ctx context.Context, p mirrorfetch.Partition, re
 // owesKeyCheck is true if the record cannot be read.
 func (w *worker) owesKeyCheck(p mirrorfetch.Partition) bool {
 	t, _ := mirrorstate.GetTopic(w.host.options.Meta.View(), p.Log.Topic())
-	if t == nil {
-		return true
-	}
-	_, isOwed := t.KeyChecks[p.Log.Index()]
-	return isOwed
+	return t == nil || t.OwesKeyCheck(p.Log.Index(), p.Log.Config().CleanupPolicy.Compacts())
 }
 
 func (w *worker) setKeyCheck(ctx context.Context, p mirrorfetch.Partition, isOwed bool) error {
-	return mirrorstate.UpdateTopic(ctx, w.host.options.Meta, p.Log.Topic(), p.Log.TopicID(), func(t *mirrorstate.Topic) bool {
-		return t.State == partition.Mirroring && t.SetKeyCheck(p.Log.Index(), p.LeaderEpoch, isOwed)
+	log := w.host.options.Meta
+	return mirrorstate.UpdateTopic(ctx, log, p.Log.Topic(), p.Log.TopicID(), func(t *mirrorstate.Topic) bool {
+		if t.State != partition.Mirroring {
+			return false
+		}
+		isNowTracked := !isOwed && p.Log.LeadsIn(p.LeaderEpoch) && t.Track(log.View(), p.Log.Index())
+		return t.SetKeyCheck(p.Log.Index(), p.LeaderEpoch, isOwed) || isNowTracked
 	})
 }
 

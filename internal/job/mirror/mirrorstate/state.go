@@ -64,6 +64,8 @@ type Topic struct {
 	// KeyChecks has the partitions that may lack a tombstone, until their keys have been compared with the source's. The value is the
 	// leader epoch in which that was last noted.
 	KeyChecks map[int32]int32 `json:"key_checks,omitempty"`
+	// Tracked has the partitions for which KeyChecks is complete. A release before 0.11.0 notes no gap, and drops both fields.
+	Tracked []int32 `json:"tracked,omitempty"`
 	// PromotedMs is when producers were admitted, in ms since 1970, or 0.
 	PromotedMs int64 `json:"promoted_ms,omitempty"`
 	// Ends are the log ends at the promotion, by partition.
@@ -87,6 +89,21 @@ func (t *Topic) SetKeyCheck(index, leaderEpoch int32, isOwed bool) (mustStore bo
 		t.KeyChecks = map[int32]int32{}
 	}
 	t.KeyChecks[index] = leaderEpoch
+	return true
+}
+
+// OwesKeyCheck reports whether the keys of a partition have yet to be compared with the source's.
+func (t *Topic) OwesKeyCheck(index int32, isCompacted bool) bool {
+	_, isNoted := t.KeyChecks[index]
+	return isNoted || (isCompacted && !slices.Contains(t.Tracked, index))
+}
+
+// Track says that a partition is empty or that its keys were compared, and reports whether the record must be stored.
+func (t *Topic) Track(view *meta.State, index int32) (mustStore bool) {
+	if view.Level() < meta.LevelRelease0110 || slices.Contains(t.Tracked, index) { // the next leader may be of an earlier release
+		return false
+	}
+	t.Tracked = append(t.Tracked, index)
 	return true
 }
 
