@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
@@ -58,8 +59,13 @@ func (h *Holds) backlogs(logs Logs) map[source]*backlog {
 	return s.found
 }
 
-func deletesByItself(c topicconfig.Config) bool {
-	return c.CleanupPolicy.Compacts() || (c.CleanupPolicy.Deletes() && c.RetentionMs >= 0)
+// isHeld reports whether an ingestion reads a topic that would otherwise lose records, by its settings or by following a mirror's source.
+func (s *survey) isHeld(id meta.TopicID, c topicconfig.Config) bool {
+	if !s.holds.ingestions.HasReaders(id) {
+		return false
+	}
+	deletes := c.CleanupPolicy.Compacts() || (c.CleanupPolicy.Deletes() && c.RetentionMs >= 0)
+	return deletes || mirrorstate.CheckWritable(s.holds.log.View(), id) != nil
 }
 
 // add counts one log. size returns its bytes from an offset on.
@@ -85,7 +91,7 @@ func (s *survey) add(of backlog, holds byJob, isOnDisk bool, size func(from int6
 func (s *survey) addDiskTopics() {
 	for l := range s.logs.Partitions() {
 		files, config := l.Segments(), l.Config()
-		if files == nil || !deletesByItself(config) || !s.holds.ingestions.HasReaders(l.TopicID()) {
+		if files == nil || !s.isHeld(l.TopicID(), config) {
 			continue
 		}
 		of := backlog{source: source{topic: l.TopicID()}, kind: "topic", name: l.Topic()}
@@ -108,7 +114,7 @@ func (s *survey) addDiskTopics() {
 
 func (s *survey) addObjectTopics(state *meta.State) {
 	for t := range s.logs.Topics.View(state).All() {
-		if t.Config.Storage != topicconfig.StorageObject || !deletesByItself(t.Config) || !s.holds.ingestions.HasReaders(t.ID) {
+		if t.Config.Storage != topicconfig.StorageObject || !s.isHeld(t.ID, t.Config) {
 			continue
 		}
 		buckets := topicview.MapOf(state, t)

@@ -322,6 +322,14 @@ func TestEveryOrderOfAMirrorBesideAnElectionAndARestoreOfItsSource(t *testing.T)
 	})
 }
 
+func TestEveryOrderOfAMirrorWhoseSourceDeletesHeldRecords(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: "t", IsMirrored: true}},
+		Before: []nodes.Action{nodes.PutInSource("a"), nodes.PutInSource("b"), nodes.Mirror(), nodes.Elect("t", 1), nodes.Hold("t"), nodes.Wait(time.Second)},
+		Steps:  []nodes.Action{nodes.TrimSource(1), nodes.Elect("t", 2), nodes.PutInSource("c")},
+	})
+}
+
 func TestEveryOrderOfAMirrorsReturnAfterItsSourceHasRemovedATombstone(t *testing.T) {
 	compact := nodes.CompactSource()
 	nodes.Explore(t, nodes.Scene{

@@ -113,10 +113,10 @@ func (c *Copier) newStatus(p Partition) *status {
 }
 
 // checkKeys compares the keys of a partition with the source's, after [keyCheck.begin] has returned below.
-func (c *Copier) checkKeys(ctx context.Context, r route, s *status, below int64) {
+func (c *Copier) checkKeys(ctx context.Context, r route, s *status, sourceStart, below int64) {
 	err := c.comparing.Acquire(ctx, 1)
 	if err == nil {
-		err = supervisor.Guard(c.o.Log, func() error { return compareKeys(ctx, r.partition.Log, c.readSource(r), maxSuspects) })
+		err = supervisor.Guard(c.o.Log, func() error { return compareKeys(ctx, r.partition.Log, c.readSource(r), sourceStart, maxSuspects) })
 		c.comparing.Release(1)
 	}
 	if errors.As(err, new(divergence)) {

@@ -210,10 +210,24 @@ func (c *cursor) store(ctx context.Context, batches []batch.Batch, sourceStart i
 			return err
 		}
 	}
+	return c.followStart(sourceStart)
+}
+
+// followStart deletes what the source has deleted, except for held records. The source does not know of the jobs here, and does not say
+// why it has deleted a record.
+func (c *cursor) followStart(sourceStart int64) error {
 	at := c.log.Offsets()
-	if start := min(sourceStart, at.HighWatermark); start > at.LogStart {
-		_, err = c.log.Trim(start)
+	start := min(sourceStart, at.HighWatermark)
+	if start <= at.LogStart {
+		return nil
 	}
+	if hold := c.log.Hold(); hold.Keeps(start, 0) {
+		start = hold.From
+	}
+	if start <= at.LogStart {
+		return nil
+	}
+	_, err := c.log.Trim(start)
 	return err
 }
 

@@ -3,7 +3,9 @@ package mirrorfetch
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,7 +22,9 @@ import (
 )
 
 // mirroredLog opens an empty mirrored log in memory.
-func mirroredLog(t *testing.T, policy string) *partition.Log {
+func mirroredLog(t *testing.T, policy string) *partition.Log { return heldLog(t, policy, nil) }
+
+func heldLog(t *testing.T, policy string, holds partition.Holds) *partition.Log {
 	env := kafkalog.NewEnv(kafkalog.EnvOptions{FS: memfs.New()})
 	flusher := partition.NewFlusher(partition.FlusherOptions{})
 	maintainer := partition.NewMaintainer(partition.MaintainerOptions{})
@@ -28,7 +32,7 @@ func mirroredLog(t *testing.T, policy string) *partition.Log {
 	require.NoError(t, err)
 	log, err := partition.Open(partition.Options{
 		Env: env, Flusher: flusher, Maintainer: maintainer, Dir: "/log", Topic: "orders", Config: config,
-		RecoveryPoint: -1, HighWatermark: -1, LogStart: -1,
+		RecoveryPoint: -1, HighWatermark: -1, LogStart: -1, Holds: holds,
 		Mirror: func() partition.Mirror { return partition.Mirror{Name: "m", State: partition.Mirroring} },
 	})
 	require.NoError(t, err)
@@ -136,6 +140,17 @@ func TestAnEmptyLogBeginsWhereTheSourceDoesAndFollowsItsStart(t *testing.T) {
 
 	require.NoError(t, c.answer(13, 20))
 	require.EqualValues(t, 13, c.cursor.log.Offsets().LogStart)
+}
+
+func TestHeldRecordsStayAfterTheSourceHasDeletedThem(t *testing.T) {
+	var unread atomic.Int64
+	c := newCursor(t, heldLog(t, "delete", func([16]byte, int32) kafkalog.Hold { return kafkalog.Hold{From: unread.Load(), Bytes: math.MaxInt64} }))
+	require.NoError(t, c.answer(0, 4, build(t, 0, "abcd")))
+	for _, from := range []int64{0, 2, 4} {
+		unread.Store(from)
+		require.NoError(t, c.answer(3, 4))
+		require.Equal(t, min(from, 3), c.cursor.log.Offsets().LogStart)
+	}
 }
 
 func TestARefusedOffsetPausesThePartitionOnlyIfRecordsAreMissingOnASide(t *testing.T) {

@@ -168,7 +168,7 @@ func (f *fetcher) apply(ctx context.Context, resp *kmsg.FetchResponse, asked map
 				f.outcome(ctx, c, fmt.Errorf("the source answers %w", kerr.ErrorForCode(p.ErrorCode)))
 			default:
 				f.outcome(ctx, c, supervisor.Guard(f.copier.o.Log, func() error { return c.apply(ctx, p, x) }))
-				f.checkKeysIfDue(ctx, c)
+				f.checkKeysIfDue(ctx, c, p.LogStartOffset)
 			}
 		}
 	}
@@ -176,12 +176,12 @@ func (f *fetcher) apply(ctx context.Context, resp *kmsg.FetchResponse, asked map
 }
 
 // checkKeysIfDue waits until the partition has caught up, since further gaps would make the comparison necessary again.
-func (f *fetcher) checkKeysIfDue(ctx context.Context, c *cursor) {
+func (f *fetcher) checkKeysIfDue(ctx context.Context, c *cursor, sourceStart int64) {
 	if !c.status.isCaughtUp(c.end) {
 		return
 	}
 	if below, isDue := c.keys.begin(c.log.Offsets().LastStable); isDue {
-		f.running.Go(func() { f.copier.checkKeys(ctx, c.route, c.status, below) })
+		f.running.Go(func() { f.copier.checkKeys(ctx, c.route, c.status, sourceStart, below) })
 	}
 }
 

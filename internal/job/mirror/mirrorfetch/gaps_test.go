@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
@@ -178,7 +179,7 @@ func TestAComparisonOfKeysFailsExactlyIfConsumersWouldDiffer(t *testing.T) {
 				ours := slices.Concat(history[:copied], theirs[copied:])
 				ours = compactedBelow(ours, rapid.IntRange(0, copied).Draw(rt, "cleaned here"), copied)
 				log := afterCopying(t, "compact", parseLog(t, ours)...).cursor.log
-				err := compareKeys(t.Context(), log, sourceWith(parseLog(t, theirs)...), 2)
+				err := compareKeys(t.Context(), log, sourceWith(parseLog(t, theirs)...), 0, 2)
 				require.Equal(rt, maps.Equal(latestValues(ours), latestValues(theirs)), err == nil, "%v | %v: %v", ours, theirs, err)
 			}
 		}
@@ -200,7 +201,7 @@ func TestAComparisonOfKeysFindsOnlyTheValuesThatTheSourceHasDeleted(t *testing.T
 		for _, limit := range []int{2, maxSuspects} {
 			t.Run(fmt.Sprint(c.ours, " | ", c.theirs, " ", limit), func(t *testing.T) {
 				log := afterCopying(t, "compact", parseLog(t, strings.Fields(c.ours))...).cursor.log
-				err := compareKeys(t.Context(), log, sourceWith(parseLog(t, strings.Fields(c.theirs))...), limit)
+				err := compareKeys(t.Context(), log, sourceWith(parseLog(t, strings.Fields(c.theirs))...), 0, limit)
 				if c.reason == "" {
 					require.NoError(t, err)
 				} else {
@@ -214,5 +215,16 @@ func TestAComparisonOfKeysFindsOnlyTheValuesThatTheSourceHasDeleted(t *testing.T
 func TestAnAbortedRecordIsNoKeyThatTheSourceHasDeleted(t *testing.T) {
 	kept := keyed(t, 2, "b=1")
 	log := afterCopying(t, "compact", transactional(t, 0, 1, "a=1"), marker(1, 1, false), kept).cursor.log
-	require.NoError(t, compareKeys(t.Context(), log, sourceWith(kept), maxSuspects))
+	require.NoError(t, compareKeys(t.Context(), log, sourceWith(kept), 0, maxSuspects))
+}
+
+func TestAComparisonLeavesOutHeldRecordsThatTheSourceHasDeleted(t *testing.T) {
+	log := afterCopying(t, "compact,delete", build(t, 0, "ab"), build(t, 2, "cd")).cursor.log
+	source := func(ctx context.Context, offset int64, iso partition.Isolation, maxBytes int32) (*kmsg.FetchResponseTopicPartition, error) {
+		if offset < 2 {
+			return nil, kerr.OffsetOutOfRange
+		}
+		return sourceWith(build(t, 2, "cd"))(ctx, offset, iso, maxBytes)
+	}
+	require.NoError(t, compareKeys(t.Context(), log, source, 2, maxSuspects))
 }

@@ -24,6 +24,7 @@ var errTooManySuspects = errors.New("too many keys to compare at once")
 type keyComparison struct {
 	log         *partition.Log
 	source      readFunc
+	sourceStart int64
 	maxSuspects int
 
 	seed          maphash.Seed
@@ -33,8 +34,9 @@ type keyComparison struct {
 }
 
 // compareKeys returns a [divergence] if the log has a key that the source has deleted, or other records than the source.
-func compareKeys(ctx context.Context, log *partition.Log, source readFunc, maxSuspects int) error {
-	k := &keyComparison{log: log, source: source, maxSuspects: maxSuspects, seed: maphash.MakeSeed(), shares: 1}
+// It leaves out the held records below sourceStart, which the source cannot be asked for.
+func compareKeys(ctx context.Context, log *partition.Log, source readFunc, sourceStart int64, maxSuspects int) error {
+	k := &keyComparison{log: log, source: source, sourceStart: sourceStart, maxSuspects: maxSuspects, seed: maphash.MakeSeed(), shares: 1}
 	for k.share < k.shares {
 		err := k.compareShare(ctx)
 		switch {
@@ -55,7 +57,7 @@ func (k *keyComparison) compareShare(ctx context.Context) error {
 	at := k.log.Offsets()
 	ours := &scanner{read: readLocal(k.log), maxBytes: partitionBytes}
 	theirs := &scanner{read: k.source, maxBytes: partitionBytes}
-	if err := k.findSuspects(ctx, ours, theirs, at.LogStart, at.LastStable); err != nil {
+	if err := k.findSuspects(ctx, ours, theirs, max(at.LogStart, k.sourceStart), at.LastStable); err != nil {
 		return err
 	}
 	// The source comes first: a tombstone that leaves it meanwhile has been copied, or was missed.

@@ -35,6 +35,7 @@ func TestALogIsPromotedOnlyIfItHasAllThatTheSourceHas(t *testing.T) {
 	require.Empty(t, compareLogs("orders", []offsetRange{{2, 10}}, here))
 	require.ErrorContains(t, compareLogs("orders", []offsetRange{{2, 10}, {0, 0}}, here).obstacle(), "orders-1 is starting")
 
+	require.ErrorContains(t, compareLogs("orders", []offsetRange{{5, 10}}, here).obstacle(), "orders-0 still has offsets 2 to 4")
 	trimmed := compareLogs("orders", []offsetRange{{0, 10}}, here)
 	require.NoError(t, trimmed.obstacle())
 	require.Equal(t, []string{"orders-0 begins at offset 2 here and at 0 in the source"}, trimmed.texts())

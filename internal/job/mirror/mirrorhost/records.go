@@ -95,7 +95,11 @@ func compareLogs(topic string, source []offsetRange, here map[int32]mirrorapi.Pa
 			add(pending, "%s has an open transaction in the source", name)
 		}
 		start := at.End - at.Copied
-		if led && at.End == there.end && start != there.start {
+		switch {
+		case !led || at.End != there.end:
+		case start < there.start:
+			add(pending, "%s still has offsets %d to %d, which the source has deleted; an ingestion may have yet to read them", name, start, there.start-1)
+		case start > there.start:
 			add(notice, "%s begins at offset %d here and at %d in the source", name, start, there.start)
 		}
 	}

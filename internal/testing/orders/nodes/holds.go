@@ -16,7 +16,7 @@ const (
 	ingestionSource = 1
 )
 
-// Hold creates the ingestion of a compacted topic, which has stored nothing. Only one topic can have it.
+// Hold creates the ingestion of a compacted or mirrored topic, which has stored nothing. Only one topic can have it.
 func Hold(topic string) Action {
 	return action(func(c *cluster) bool {
 		c.mu.Lock()

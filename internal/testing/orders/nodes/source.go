@@ -108,6 +108,16 @@ func DeleteInSource(key string) Action {
 	return sourceAction(func(s *source) bool { return s.write(key, true) }, "deletes the key %s from the source", key)
 }
 
+// TrimSource deletes the source's records below an offset. The scene needs a [Hold] on all of them.
+func TrimSource(below int64) Action {
+	return sourceAction(func(s *source) bool {
+		var offsets kadm.Offsets
+		offsets.AddOffset(s.history.Name, 0, below, -1)
+		deleted, err := kadm.NewClient(s.client).DeleteRecords(s.cluster.life, offsets)
+		return err == nil && deleted.Error() == nil
+	}, "deletes the source's records below %d", below)
+}
+
 // CompactSource is [Compact] for the source.
 func CompactSource() Action {
 	return sourceAction(func(s *source) bool {
