@@ -30,7 +30,7 @@ func IsReplaced(err error) bool {
 // errOtherTable explains why the name of a known table now has another.
 func errOtherTable(known, now *protocol.Table) error {
 	if _, rebuilt := routing.RenamesSince(now.Predecessors, known.ID); rebuilt {
-		return plain(status.Errorf(codes.FailedPrecondition, "%stable %q was rebuilt, and its offsets begin anew", protocol.TableReplaced, known.Name))
+		return plain(status.Errorf(codes.FailedPrecondition, "%stable %q was rebuilt, and its offsets begin again", protocol.TableReplaced, known.Name))
 	}
 	return plain(status.Errorf(codes.NotFound, "table %s was dropped and created again, or another table was given its name", known.Name))
 }

@@ -168,7 +168,7 @@ class TestInterruptedRuns:
         assert project.run_sql("select n from {schema}.reader", fetch="one") == (2,)
 
         self.leave_committed(project, "select 3 as other")
-        assert "build the model anew with --full-refresh" in grown.run("", "select 4 as id", passes=False)
+        assert "rebuild the model with --full-refresh" in grown.run("", "select 4 as id", passes=False)
         grown.run("", "select 5 as id", "--full-refresh")
         grown.run("", "select 6 as id")
         assert grown.rows() == [(5,), (6,)]

@@ -35,7 +35,7 @@ func (n *listenerStage) openRebuilds(actions map[string]flightserver.Action) {
 	n.runJobs("rebuilds", s.Jobs().Reconcile, s.Jobs().Close)
 	const shape = "{name, drop, rename, types, add, buckets, bucket_key, partition_by, primary_key, keep_old_ms}"
 	maps.Copy(actions, map[string]flightserver.Action{
-		flightrpc.ActionRebuildTable:    flightserver.NewAction("Start to build a table anew, and swap it in: "+shape, s.Start),
+		flightrpc.ActionRebuildTable:    flightserver.NewAction("Start to rebuild a table, and swap it in: "+shape, s.Start),
 		flightrpc.ActionCheckRebuild:    flightserver.NewAction("Find the rows that would stop a rebuild: "+shape, s.Check),
 		flightrpc.ActionDescribeRebuild: flightserver.NewAction("Get the state of a table's rebuild: {name, table_id}", s.Describe),
 		flightrpc.ActionCancelRebuild:   flightserver.NewAction("End a rebuild before its swap: {name, table_id}", s.Cancel),

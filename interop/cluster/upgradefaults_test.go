@@ -80,7 +80,7 @@ func TestAnUpgradeMendsOrNamesTheFaultsOfRelease090(t *testing.T) {
 	require.Equal(t, plainEpochs, u.epochsUpTo("plain", lastPlain), "the local batches show where the epoch began")
 	require.Regexp(t, `kept aside and rebuilt.*plain-0/leader-epoch-checkpoint`, u.faulty.Output())
 	u.eventually("the node names the replica that it cannot mend", func() bool {
-		return hasLine(u.faulty.Output(), "To mend the replica", "tiered-0")
+		return hasLine(u.faulty.Output(), "To repair the replica", "tiered-0")
 	})
 	require.EqualValues(t, lastTiered+1, strings.Count(u.cli("", "consume", "tiered", "--until-end"), "\n"))
 

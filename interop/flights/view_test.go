@@ -111,7 +111,7 @@ func TestAViewIsCreatedInOneStepIdlesWithoutAWorkerAndVerifyFindsItsSpoiltRow(t 
 	found, err := exec.Command(binary, "view", "verify", "sales", "--flight", w.FlightAddr()).CombinedOutput()
 	require.EqualError(t, err, "exit status 1")
 	require.Contains(t, string(found), "missing: {'city': Oslo, 'total': 107}\nextra: {'city': Oslo, 'total': 10}\n")
-	require.Contains(t, string(found), "mend it with: tidemark view rebuild sales")
+	require.Contains(t, string(found), "repair it with: tidemark view rebuild sales")
 	w.tidemark("", "view", "create", "all_sales", "select sum(total) as total from sales", "--wait")
 	found, err = exec.Command(binary, "view", "verify", "all_sales", "--flight", w.FlightAddr()).CombinedOutput()
 	require.EqualError(t, err, "exit status 1")
@@ -174,7 +174,7 @@ func TestARebuildOfAViewKeepsAChangeThatIsMadeAtTheSameTime(t *testing.T) {
 		if err == nil {
 			interval = 100 + round
 		} else {
-			require.Contains(t, string(out), "is being built anew")
+			require.Contains(t, string(out), "is being rebuilt")
 		}
 		require.NoError(t, rebuild.Wait())
 		require.Equal(t, interval, w.awaitView("v").IntervalMs)

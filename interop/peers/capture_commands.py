@@ -64,7 +64,7 @@ class Commands(Scene):
             for line in "3 different", 'id="1": differs in status', 'id="2": is missing', 'id="5000": is not in the source':
                 self.assertIn(line, report)
             self.assertIn("--repair", self.state("orders").reason)
-            self.assertIn("3 mended", self.server.run("capture", "verify", self.name, "--repair"))
+            self.assertIn("3 repaired", self.server.run("capture", "verify", self.name, "--repair"))
             self.server.run("capture", "verify", self.name)
         self.check()
 

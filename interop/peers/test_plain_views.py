@@ -242,7 +242,7 @@ class PlainViewTest(unittest.TestCase):
         self.assertRegex(self.command("view", "describe", "@.totals"), r"plan +add")
         first = self.table_id("@.totals")
         self.sql("create or replace view @.staged as select * from @.orders")
-        self.refused("create or replace view @.staged as select city from @.orders", "could not be built anew")
+        self.refused("create or replace view @.staged as select city from @.orders", "could not be rebuilt")
         self.refused("create or replace view @.staged as select city, random() as total from @.orders", "cannot use random")
         self.refused("create or replace view @.staged as select * from @.totals", "cannot read itself")
         self.refused("drop view @.staged", "totals. reads view")

@@ -94,9 +94,9 @@ class RebuildTest(ServerTest):
             next(follower)
             position = follower.position
             self.db.rebuild_table(self.name, buckets=2)
-            with self.assertRaisesRegex(tidemark.ReplacedError, "offsets begin anew"):
+            with self.assertRaisesRegex(tidemark.ReplacedError, "offsets begin again"):
                 next(follower)
-        with self.assertRaisesRegex(tidemark.ReplacedError, "offsets begin anew"):
+        with self.assertRaisesRegex(tidemark.ReplacedError, "offsets begin again"):
             self.db.follow(self.name, start=position)
 
     def test_renames_and_swaps(self) -> None:

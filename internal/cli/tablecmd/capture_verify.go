@@ -48,7 +48,7 @@ exits with 1 if a row differs and was not corrected, or if a table is stopped.`,
 		case len(verified) == 0 && err == nil:
 			return errors.New("no table was compared; --tables takes the names that they have in the source")
 		case unmended > 0:
-			err = errors.Join(err, fmt.Errorf("the tables differ from the source in %s; mend that with --repair", render.Plural(unmended, "row")))
+			err = errors.Join(err, fmt.Errorf("the tables differ from the source in %s; correct that with --repair", render.Plural(unmended, "row")))
 		}
 		return errors.Join(err, printVerified(c, verified))
 	})
@@ -64,7 +64,7 @@ func printVerified(c fclient.Call, tables []protocol.CapturedTable) error {
 		case v.Differing == 0:
 			out.Row(t.Name, v.Rows, "equal")
 		case v.Repair:
-			out.Row(t.Name, v.Rows, fmt.Sprint(v.Differing, " mended"))
+			out.Row(t.Name, v.Rows, fmt.Sprint(v.Differing, " repaired"))
 		default:
 			out.Row(t.Name, v.Rows, fmt.Sprint(v.Differing, " different"))
 		}

@@ -208,7 +208,7 @@ Writes and rounds go on meanwhile. The command shows the first rows that differ,
 		case v.Unchecked != "":
 			err = fmt.Errorf("%s cannot be checked: %s", name, v.Unchecked)
 		default:
-			err = fmt.Errorf("%s differs from its query, with %s missing and %d extra; mend it with: tidemark view rebuild %[1]s",
+			err = fmt.Errorf("%s differs from its query, with %s missing and %d extra; repair it with: tidemark view rebuild %[1]s",
 				name, render.Plural(v.Missing, "row"), v.Extra)
 		}
 		if c.AsJSON {

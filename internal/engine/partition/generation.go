@@ -83,7 +83,7 @@ func (r *Replica) Continue(at Position, generation uint64, logStart int64) (empt
 	})
 }
 
-var errCandidate = errors.New("the replica must copy the log anew, and waits until it is no longer in sync or eligible")
+var errCandidate = errors.New("the replica must copy the log again, and waits until it is no longer in sync or eligible")
 
 // LacksCommitted reports whether [Replica.Continue] has found, since the last call and in this leader epoch, that the replica lacks
 // committed records although it is in sync or eligible. The caller then records that in the metadata.

@@ -242,7 +242,7 @@ func (t *tableState) describe() protocol.CapturedTable {
 		c.Reason = cmp.Or(t.Repair.Waiting, t.Repair.Reason)
 		c.ReadRows = t.Repair.Rows
 	case differs(v):
-		c.Reason = fmt.Sprintf("the last verification found rows that differ (%d); mend them with 'tidemark capture verify --repair'", v.Differing)
+		c.Reason = fmt.Sprintf("the last verification found rows that differ (%d); correct them with 'tidemark capture verify --repair'", v.Differing)
 	case t.Shape != nil:
 		notes := t.Shape.notes()
 		if t.ReadAsUTC != nil {

@@ -302,7 +302,7 @@ func (rp *repairer) readingFailed(ctx context.Context, r *reading, err error) er
 		work.restartRelation()
 	case errors.Is(err, errOutdated):
 	case work.failures == maxFailures:
-		rp.tables.stop(t, fmt.Sprintf("reading the source's table fails: %v; once that is mended, run: tidemark capture resume %s", err, rp.def.Name))
+		rp.tables.stop(t, fmt.Sprintf("reading the source's table fails: %v; once that is fixed, run: tidemark capture resume %s", err, rp.def.Name))
 	default:
 		work.failures++
 		work.chunkRows = firstChunkRows

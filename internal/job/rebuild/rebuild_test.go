@@ -264,7 +264,7 @@ func TestReadersOfTheOldTableAreToldAfterItsLastRow(t *testing.T) {
 
 		var rows int64
 		err = r.tables.Scans.Scan(r.ctx, flightrpc.Scan{Op: flightrpc.OpTail, Bucket: protocol.Bucket{Table: 1}}, visitOutput(func(b tableservice.Batch) { rows += b.Rows }))
-		require.ErrorContains(t, err, "offsets begin anew")
+		require.ErrorContains(t, err, "offsets begin again")
 		require.EqualValues(t, 2, rows)
 		_, err = lookup.Find(r.ctx, keys, 0)
 		require.ErrorIs(t, err, tableservice.ErrSchemaChanged)

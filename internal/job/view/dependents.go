@@ -94,7 +94,7 @@ func (dp *Dependents) Purge(ctx context.Context, t *tablecatalog.Table) (left []
 			if ctx.Err() != nil {
 				return nil, err
 			}
-			left = append(left, fmt.Sprintf("view %q is paused or stopped, and may have deleted rows; resume, mend or delete it, and purge again", v.name))
+			left = append(left, fmt.Sprintf("view %q is paused or stopped, and may have deleted rows; resume, repair or delete it, and purge again", v.name))
 			continue
 		}
 		result, err := dp.o.Tables.Purges.PurgeTable(ctx, protocol.Named{Name: v.name})

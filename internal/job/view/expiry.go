@@ -57,7 +57,7 @@ func (ds *definitions) checkKeeps(d *definition, keeps *bool) error {
 			d.Planned.Kind, d.Planned.Reason)
 	}
 	if _, upstream, err := ds.lookUp(log.Name); err == nil && upstream.DropsExpired {
-		return invalid("the view reads view %q, which is built anew when its own source loses rows; make that one keep them first, "+
+		return invalid("the view reads view %q, which is rebuilt when its own source loses rows; make that one keep them first, "+
 			"with 'tidemark view alter %[1]s --keep-expired'", log.Name)
 	}
 	return nil

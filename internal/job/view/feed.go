@@ -110,7 +110,7 @@ func (rd *Reads) storedProblem(state *meta.State, t *tablecatalog.Table, d *defi
 		return refusalOf(t, "is still being filled, so it lacks rows")
 	}
 	if rd.definitions.replacedSource(d) != "" {
-		return problemOf(t, "reads a view that was replaced, and is out of date until it is built anew")
+		return problemOf(t, "reads a view that was replaced, and is out of date until it is rebuilt")
 	}
 	if !t.Lifecycle.Phase.IsRebuilding() {
 		return nil

@@ -146,7 +146,7 @@ func keepsColumns(shape protocol.Reshape, columns []string) bool {
 
 // lossError says that a view must be built anew without its history.
 func lossError(name, reason string) error {
-	return invalid("it must be built anew, because %s. It would then lack the rows that its source no longer has. "+
+	return invalid("it must be rebuilt, because %s. It would then lack the rows that its source no longer has. "+
 		"To accept that, copy the view if you need it, and run: tidemark view rebuild %s --allow-loss", reason, name)
 }
 

@@ -184,7 +184,7 @@ func (s *Service) findToChange(ctx context.Context, name string) (editedView, er
 
 func beingBuiltError(name string) error {
 	return tableservice.Errorf(tableservice.Precondition,
-		"view %q is being built anew; wait for that, or end it with 'tidemark table rebuild %[1]s --cancel'", name)
+		"view %q is being rebuilt; wait for that, or end it with 'tidemark table rebuild %[1]s --cancel'", name)
 }
 
 func (s *Service) store(ctx context.Context, v editedView) error { return s.o.Commit(ctx, v.change()) }

@@ -107,7 +107,7 @@ func (rl *Relations) affectedReaders(ctx context.Context, name string, old, next
 	for _, reader := range readers {
 		if !readsSources || !access.May(ctx, auth.Alter, reader.name) || !rl.definitions.mayReadSources(ctx, reader.def) {
 			return nil, tableservice.Errorf(tableservice.Denied,
-				"%s reads %q and would be built anew, which needs the right Alter on it, and Read on its old and new sources", rl.definitions.mention(ctx, reader.name), name)
+				"%s reads %q and would be rebuilt, which needs the right Alter on it, and Read on its old and new sources", rl.definitions.mention(ctx, reader.name), name)
 		}
 	}
 	return readers, nil
@@ -128,7 +128,7 @@ func (rl *Relations) checkFollows(ctx context.Context, reader dependent, v *tabl
 		reason = tableservice.Message(err)
 	}
 	return tableservice.Errorf(tableservice.Precondition,
-		"view %q was not replaced, because the materialized view %q reads it and could not be built anew; first change or drop that one. The reason: %.500s",
+		"view %q was not replaced, because the materialized view %q reads it and could not be rebuilt; first change or drop that one. The reason: %.500s",
 		v.Name, reader.name, reason)
 }
 

@@ -130,7 +130,7 @@ func (rl *Relations) commitReplacement(ctx context.Context, name string, old, ne
 		if err := rl.o.Rebuilds.Abandon(ctx, old.table.ID, "the view was replaced"); err != nil {
 			return err
 		}
-		return tablejob.Conflict("the view was being built anew")
+		return tablejob.Conflict("the view was being rebuilt")
 	}
 	change, predecessors := rl.freeName(old, next)
 	switch {

@@ -241,7 +241,7 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	if len(d.Planned.Key) == 0 {
 		buckets = 1
 	}
-	w.o.Log.Info("a view is built anew", "view", name, "because", reason)
+	w.o.Log.Info("a view is rebuilt", "view", name, "because", reason)
 	// Ending the rebuild of a staged view stops this worker.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tableservice.CallTimeout)
 	defer cancel()

@@ -135,7 +135,7 @@ func planDetachment(ctx context.Context, o DetachOptions) (_ *DetachPlan, record
 	case !o.IsLost:
 		return nil, record, err
 	case o.WALStore != "" && !errors.Is(err, streamhost.ErrWALStore): // it may only be out of reach
-		return nil, record, fmt.Errorf("%w; if it is lost for good, run the command with --wal-store ''", err)
+		return nil, record, fmt.Errorf("%w; if it is permanently lost, run the command with --wal-store ''", err)
 	}
 	plan.IsLost = true
 	return plan, record, nil

@@ -35,7 +35,7 @@ func (e *MetadataLostError) Error() string {
 	}
 	return fmt.Sprintf("the metadata log %s %s, but %s holds %d partitions (%s) of %d topics: restore the metadata log with "+
 		"'tidemark restore'; without a backup, 'tidemark recover --data-dir %s' rebuilds what it can from the partitions; "+
-		"or move the partitions elsewhere to start anew", e.Metadata, state, e.DataDir, e.Total, found, len(e.Topics), cmdline.Quote(e.DataDir))
+		"or move the partitions elsewhere to start from scratch", e.Metadata, state, e.DataDir, e.Total, found, len(e.Topics), cmdline.Quote(e.DataDir))
 }
 
 // Unwrap returns the error of opening the metadata log.

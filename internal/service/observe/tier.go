@@ -28,7 +28,7 @@ func Tier(registry prometheus.Registerer, log *slog.Logger) tier.Events {
 		Deleted: func(objects int) { deleted.Add(float64(objects)) },
 		LateEpoch: func(partition string, epoch int32, offset int64) {
 			log.Warn("a leader epoch began earlier than this replica has recorded, as releases before 0.10.0 could leave it; "+
-				"the tiered records stay readable. To mend the replica while the others are in sync, stop this node until another has "+
+				"the tiered records stay readable. To repair the replica while the others are in sync, stop this node until another has "+
 				"uploaded a segment of the partition, move the partition's directory out of the data directory, and start the node",
 				"partition", partition, "leader_epoch", epoch, "offset", offset)
 		},

@@ -154,7 +154,7 @@ func TestTable_AFollowerIsToldThatTheOffsetsBeginAnew(t *testing.T) {
 			f.rebuild(protocol.Reshape{})
 			require.False(t, follower.Next())
 			require.True(t, tableclient.IsReplaced(follower.Err()), follower.Err())
-			requireStatus(t, follower.Err(), codes.FailedPrecondition, "offsets begin anew")
+			requireStatus(t, follower.Err(), codes.FailedPrecondition, "offsets begin again")
 		}
 	})
 }

@@ -35,7 +35,7 @@ class AbortedError(Error):
 
 
 class ReplacedError(AbortedError):
-    """A rebuild has replaced the table, so its offsets begin anew."""
+    """A rebuild has replaced the table, so its offsets begin again."""
 
 
 class RebuildStoppedError(Error):

@@ -44,7 +44,7 @@ def _key(table: Description, bucket: Document) -> str:
 
 
 def _replaced(table: Description) -> ReplacedError:
-    return ReplacedError(f"{table.name} was rebuilt, and its offsets begin anew; {_FOLLOW_AGAIN}")
+    return ReplacedError(f"{table.name} was rebuilt, and its offsets begin again; {_FOLLOW_AGAIN}")
 
 
 def _describe_again(connection: Connection, known: Description) -> Description:

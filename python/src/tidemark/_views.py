@@ -149,7 +149,7 @@ class Views:
         return self.wait(name) if wait and "next" in altered else _view_of(altered)
 
     def rebuild(self, name: str, *, allow_loss: bool = False, wait: bool = True) -> View:
-        """Plans a view again, and builds it anew from what its sources have now."""
+        """Plans a view again, and rebuilds it from what its sources have now."""
         body: Document = {"name": name, "rebuild": True, "allow_loss": allow_loss}
         altered = self._connection.action_once("alter_view", _DAY_SECONDS, **body)
         return self.wait(name) if wait else _view_of(altered)

@@ -97,7 +97,7 @@ func (p *pass) readSource(ctx context.Context) error {
 	case p.conn.mirror.Promoted && !p.thorough: // a source is shut down after the cutover
 		return nil
 	case p.promoting:
-		return fmt.Errorf("%w; if it is gone for good, use --force", err)
+		return fmt.Errorf("%w; if it is permanently gone, use --force", err)
 	}
 	return err
 }

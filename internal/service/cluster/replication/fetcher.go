@@ -281,7 +281,7 @@ func (f *fetcher) apply(c *cursor, p *kmsg.FetchResponseTopicPartition, wakeups 
 		return err
 	}
 	if emptied {
-		f.manager.o.Env.Log.Info("a replica may have missed tombstones or markers that compaction has removed, and copies the log anew",
+		f.manager.o.Env.Log.Info("a replica may have missed tombstones or markers that compaction has removed, and copies the log again",
 			"partition", c.log.String(), "log_end", c.at.LogEnd, "leader_log_start", p.LogStartOffset)
 		return nil
 	}

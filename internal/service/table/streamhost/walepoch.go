@@ -65,5 +65,5 @@ func (s *Host) checkEpochMark(ctx context.Context, place walPlace, node streamca
 		return err
 	}
 	return fmt.Errorf("%w: %s is an older copy, which lacks the last write-ahead log of node %d: give the WAL store that was used last; "+
-		"if that is lost for good, run 'tidemark wal detach --lost' without a WAL store", ErrWALStore, place.store, node)
+		"if that is permanently lost, run 'tidemark wal detach --lost' without a WAL store", ErrWALStore, place.store, node)
 }

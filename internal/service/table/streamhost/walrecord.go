@@ -108,7 +108,7 @@ type WALStoreError struct {
 }
 
 func (e *WALStoreError) Error() string {
-	const advice = "; if that store is lost for good, run 'tidemark wal detach --lost'"
+	const advice = "; if that store is permanently lost, run 'tidemark wal detach --lost'"
 	switch {
 	case !e.Record.IsSeparate():
 		return fmt.Sprintf("the write-ahead log is in the data store, and not in the WAL store %s", e.Given)

@@ -106,7 +106,7 @@ func errSealed(t *tablecatalog.Table) error {
 }
 
 func errReplaced(t *tablecatalog.Table) error {
-	return Errorf(Precondition, "%stable %q was rebuilt, and its offsets begin anew; its earlier rows are the read-only table %q",
+	return Errorf(Precondition, "%stable %q was rebuilt, and its offsets begin again; its earlier rows are the read-only table %q",
 		protocol.TableReplaced, t.Lifecycle.Owner, t.Name)
 }
 

@@ -83,10 +83,10 @@ func (s *Set) keepLog(p logdir.Partition, files *kafkalog.Log, mayBeLastCopy boo
 	}
 	to, err := s.data.KeepLog(p, files)
 	if err != nil {
-		return fmt.Errorf("%s: the log cannot be set aside before it is copied anew: %w", p, err)
+		return fmt.Errorf("%s: the log cannot be set aside before it is copied again: %w", p, err)
 	}
 	s.env.Metrics.StrayDirectories.Inc()
-	s.env.Log.Warn("a log was set aside before it is copied anew; delete the directory once the replica is in sync", "partition", p, "dir", to)
+	s.env.Log.Warn("a log was set aside before it is copied again; delete the directory once the replica is in sync", "partition", p, "dir", to)
 	return nil
 }
 

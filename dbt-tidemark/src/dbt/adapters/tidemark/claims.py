@@ -60,7 +60,7 @@ class Claim:
         for relation, reason in self._unfinished.items():
             raise DbtRuntimeError(
                 f"An earlier run was cut off, and its rows in {relation.identifier} cannot be added: {reason}\n"
-                "Remove the cause and run dbt again, or build the model anew with --full-refresh."
+                "Remove the cause and run dbt again, or rebuild the model with --full-refresh."
             )
 
     def check_held(self) -> None:

@@ -120,7 +120,7 @@ class IncrementalRun:
             raise CompilationError(
                 f"The columns of the query differ from those of {self._target.identifier}. Only the query has: {_difference(new, old)}."
                 f" Only the table has: {_difference(old, new)}.\n"
-                "Set `on_schema_change` to 'append_new_columns' or 'sync_all_columns', or build the model anew with --full-refresh."
+                "Set `on_schema_change` to 'append_new_columns' or 'sync_all_columns', or rebuild the model with --full-refresh."
             )
         return old
 

@@ -14,7 +14,7 @@ function verdict({ verification: v }) {
   if (!v) return "";
   if (!v.done) return "running";
   if (v.differing === 0) return "equal";
-  return `${count(v.differing)} ${v.repair ? "mended" : "different"}`;
+  return `${count(v.differing)} ${v.repair ? "repaired" : "different"}`;
 }
 
 /** @param {API.CapturedTable} t */
