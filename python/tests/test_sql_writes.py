@@ -35,6 +35,13 @@ class SQLWriteTest(ServerTest):
         self.assertEqual(self.rows("create table @.empty as from @ where k > ?", [5]), [(0,)])
         self.assertEqual(self.tables(), [self.name, f"{self.name}.empty"])
 
+    def test_a_conflict_is_found_for_a_key_that_is_padded(self) -> None:
+        key = pa.field("k", pa.string(), metadata={"tidemark.sql_type": "char(3)"})
+        self.db.create_table(self.name, pa.schema([key, ("n", pa.int64())]), primary_key="k")
+        for _ in range(2):
+            self.rows("insert into @ as t values ('a', 1) on conflict (k) do update set n = t.n + excluded.n")
+        self.assertEqual(self.rows("select k, n from @"), [("a  ", 2)])
+
     def test_a_row_that_lacks_a_column_with_a_default_is_refused(self) -> None:
         declared = pa.field("n", pa.int64(), metadata={"tidemark.has_default": "true"})
         self.db.create_table(self.name, pa.schema([("id", pa.int64()), declared]))

@@ -149,7 +149,7 @@ class ChangeQuery:
         for at, field in enumerate(fields):
             values = [row[at].text for row in rows]
             if field.name in self._table.primary_key and not any("(" in Statement(value).words for value in values):
-                constants = ", ".join(f"CAST({value}\n AS {self._types[field.name]})" for value in values)
+                constants = ", ".join(self._as_stored(f"{value}\n", field.name) for value in values)
                 yield f"{quote_name(field.name)} IN ({constants})"
 
     def _conflict_condition(self) -> str:
