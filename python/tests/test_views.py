@@ -646,6 +646,20 @@ class ViewTest(ServerTest):
         expected = r"SELECT 1\nINSERT 0 1\nSET\nREFRESH MATERIALIZED VIEW\nBergen\|6\n@\|v\|materialized view\|\w+\nt\n"
         self.assertRegex(printed, self.named(f"^{expected}DROP MATERIALIZED VIEW$"))
 
+    def test_a_view_is_translated_again_when_its_source_gets_another_length_or_collation(self) -> None:
+        commands = [
+            "create table @.t (id int primary key, code char(3), name text)",
+            "create view @.plain as select max(name) as last, count(*) as n from @.t",
+            "create materialized view @.codes as select id from @.t where code = 'a'",
+            """create table @.next (id int primary key, code char(5), name text collate \\"en_US\\")""",
+            "insert into @.next values (1, 'a', 'a'), (2, 'b', 'B')",
+        ]
+        shell(self.named("psql -XAt -v ON_ERROR_STOP=1" + "".join(f' -c "{each}"' for each in commands)))
+        self.create("@.names", "from @.plain")
+        self.run_command("sql 'alter table @.t replace with @.next'")
+        self.assertEqual(self.rows("@.codes", "id"), [(1,)])
+        self.assertEqual(self.rows("@.names", "last"), [("B",)])
+
     def test_each_row_counts_once_although_the_server_is_killed(self) -> None:
         self.orders(buckets=2)
         self.create("@.v", TOTALS, buckets=3)

@@ -29,6 +29,9 @@ type columnLineage struct {
 	Caveats []string `json:"caveats,omitempty"`
 	// IsCompared says that the last two were looked for, as they are from release 0.9.0 on.
 	IsCompared bool `json:"compared,omitempty"`
+	// TextTypes has, by source and column, the declared types and collations for which a query was translated. It is not in the program,
+	// since a worker of release 0.10.0 refuses one with a new field.
+	TextTypes map[string]map[string]string `json:"text_types,omitempty"`
 }
 
 func (d *definition) needsReview() bool {

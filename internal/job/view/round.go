@@ -146,6 +146,9 @@ func (s situation) checkColumns(view string) error {
 // compute has a SQL worker send the rows of a round to out. took is as in [slots.run].
 func (w *worker) compute(ctx context.Context, s situation, next step, out *writer) (result outcome, took time.Duration, err error) {
 	t := task{Op: opRound, Program: w.def.Planned.Program, IsFull: next.isFull(w.def), Sources: map[string]input{}, Former: next.former}
+	if lineage := w.def.Planned.Lineage; lineage != nil {
+		t.TextTypes = lineage.TextTypes
+	}
 	for name, source := range s.sources {
 		from := new(next.from[name])
 		if t.IsFull || t.Former != nil {

@@ -51,6 +51,8 @@ type task struct {
 	Sources map[string]input `json:"sources,omitempty"`
 	// Former is the view whose rows the round of an heir converts.
 	Former *input `json:"former,omitempty"`
+	// TextTypes is [columnLineage.TextTypes], for opRound.
+	TextTypes map[string]map[string]string `json:"text_types,omitempty"`
 
 	onBegin func() // see [sqlpool.Statement.OnBegin]
 }
@@ -115,7 +117,7 @@ func (o *output) Send(rows arrow.RecordBatch) error {
 	return o.send(rows)
 }
 
-// sqlWorkers gives tasks to the node's SQL workers. [Service.ConnectSQL] sets pool and slots.
+// sqlWorkers gives tasks to the node's SQL workers.
 type sqlWorkers struct {
 	o           *Options
 	definitions *definitions

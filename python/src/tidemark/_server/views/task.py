@@ -64,6 +64,9 @@ def answer(cursor: "duckdb.DuckDBPyConnection", database: Database, task: Docume
     sources = {
         name: _Input(session, database, each, program.columns[name], may_join) for name, each in task["sources"].items()
     }
+    for name, planned in task.get("text_types", {}).items():
+        if planned != _text_types(sources[name].table, program.columns[name]):
+            return {"outdated": name}, NO_ROWS
     computed = Round(session, program, view, sources)
     if "former" in task:
         return computed.inherit(_Input(session, database, task["former"], None))
@@ -98,6 +101,8 @@ def _plan(session: Session, database: Database, opened: _Opener, task: Document)
     planner = Planner(session, meaning.translation.query, names, lambda name: _describe(opened, name, inherited.get(name)), meaning.views)
     plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("drops_expired", False))
     plan |= {"query": meaning.translation.query, "dialect": meaning.translation.dialect, "lineage": meaning.completed(plan["lineage"])}
+    if task.get("dialect") or meaning.views:
+        plan["lineage"]["text_types"] = {name: _text_types(opened(name)[0], read) for name, read in plan["columns"].items()}
     if inherited:
         renamed = former_columns(_program(task["program"]), Program.of(plan["program"]))
         newest = next((name for name in (IS_STRICT, CORRECTS_CALLS) if name in (task.get("dialect") or {})), None)
@@ -110,6 +115,11 @@ def _plan(session: Session, database: Database, opened: _Opener, task: Document)
         plan["unlike_former"] = renamed is None
         plan["program"] |= {_INHERITS: True, "former_columns": renamed} if renamed else {_INHERITS: True}
     return plan, schema
+
+
+def _text_types(table: Description, columns: list[str]) -> dict[str, str]:
+    """A translation pads and collates by these, and they can change while the stored types do not."""
+    return {name: f"{kind['name']} {kind.get('locale', '')}" for name, kind in table.text_types.items() if name in columns}
 
 
 def _as_written(session: Session, database: Database, opened: _Opener, task: Document, program: Program) -> Program:
@@ -158,13 +168,13 @@ class _Input:
         self._session = session
         self._database = database
         self._given = given
-        self._table, source = database._open(given["table"])
+        self.table, source = database._open(given["table"])
         # Such a table has only its newest rows. If they are beyond the round's offsets, another round follows.
-        self._is_newest = bool(self._table.options.get("versioned_deletes"))
+        self._is_newest = bool(self.table.options.get("versioned_deletes"))
         self._source = source if self._is_newest else replace(source, selection={"at": given["at"]})
         schema = readable(source).schema
         self.schema = schema if columns is None else select(schema, columns)
-        self.key = self._table.primary_key
+        self.key = self.table.primary_key
         self.has_history = not self._is_newest
 
     def rows(self, filter: pc.Expression | None = None) -> str:
@@ -184,7 +194,7 @@ class _Input:
         return self._conformed(list(fetch(self._source.connection, endpoints)), schema)
 
     def lookup(self, keys: pa.Table) -> pa.Table:
-        found = self._database._lookup(self._table, keys, quiet=True).to_batches() if keys.num_rows else []
+        found = self._database._lookup(self.table, keys, quiet=True).to_batches() if keys.num_rows else []
         return self._conformed(found, self.schema)
 
     def _conformed(self, batches: list[pa.RecordBatch], schema: pa.Schema) -> pa.Table:
@@ -196,6 +206,6 @@ class _Input:
             ]
             for name, values in zip(schema.names, columns, strict=True):
                 if reason := cut_nanoseconds(values):
-                    _refuse_cut(f"the column {name} of {self._table.name} has nanoseconds, but {reason}")
+                    _refuse_cut(f"the column {name} of {self.table.name} has nanoseconds, but {reason}")
             converted.append(pa.record_batch(columns, schema=schema))
         return pa.Table.from_batches(converted, schema)
