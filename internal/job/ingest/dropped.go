@@ -3,8 +3,10 @@ package ingest
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"slices"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/replay"
@@ -25,8 +27,7 @@ func (et *errorsTables) checkDrop(ctx context.Context, t *tablecatalog.Table, pa
 	}
 	fields := fieldNames(t, defs, paths)
 	mayHaveValue := func(record []byte) bool {
-		isBinary := record[0] == 0 || !utf8.Valid(record) // Avro and Protobuf do not spell names
-		return isBinary || slices.ContainsFunc(fields, func(name string) bool { return bytes.Contains(record, []byte(`"`+name+`"`)) })
+		return isBinary(record) || slices.ContainsFunc(fields, func(name string) bool { return maySpell(record, name) })
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		errorsTable, err := et.o.Catalog.Table(name)
@@ -43,6 +44,20 @@ func (et *errorsTables) checkDrop(ctx context.Context, t *tablecatalog.Table, pa
 		}
 	}
 	return nil
+}
+
+// isBinary reports whether a record may be Avro or Protobuf, which do not spell names. With --subject, no zero byte comes first.
+func isBinary(record []byte) bool {
+	return !utf8.Valid(record) || (bytes.ContainsFunc(record, unicode.IsControl) && !json.Valid(record))
+}
+
+// maySpell reports whether JSON may have a name. MongoDB's documents are JSON within a string, and many writers escape all but ASCII.
+func maySpell(record []byte, name string) bool {
+	mayBeEscaped := func(r rune) bool { return r > unicode.MaxASCII || strings.ContainsRune(`"\/<>&'+=`, r) }
+	if strings.ContainsFunc(name, mayBeEscaped) && bytes.Contains(record, []byte(`\`)) {
+		return true
+	}
+	return bytes.Contains(record, []byte(`"`+name+`"`)) || bytes.Contains(record, []byte(`"`+name+`\`))
 }
 
 // fieldNames returns the names that records may have for some columns or fields: their own, their former ones, and those that they are copied from.

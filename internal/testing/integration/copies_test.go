@@ -236,6 +236,25 @@ func TestCopies_ARebuildThatExcludesAFieldHidesItInTheOldTable(t *testing.T) {
 	})
 }
 
+func TestCopies_ADropIsRefusedHoweverARejectedRecordSpellsTheName(t *testing.T) {
+	for name, c := range map[string]struct{ column, record string }{
+		"escaped":     {"größe", `{"id":"odd","gr\u00f6\u00dfe":"marker"}`},
+		"in a string": {"salary", `{"id":"odd","after":"{\"salary\":\"marker\"}"}`},
+		"as Protobuf": {"salary", "\x08\x01\x12\x06marker"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}, Buckets: 1}, Schema: columnsOf("id int64")})
+				r.produce(0, fmt.Sprintf(`{"id":1,%q:"a"}`, c.column), c.record)
+				r.caughtUp()
+				_, err := r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{c.column}})
+				require.ErrorContains(t, err, "has rejected records")
+			})
+		})
+	}
+}
+
 func TestCopies_ADropLeavesNoValueInTheRestTheErrorsTableOrAnOldTable(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
