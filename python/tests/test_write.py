@@ -62,6 +62,14 @@ class WriteTest(ServerTest):
         self.assertEqual(self.rows("id"), [])
         self.assertEqual([self.db.write(self.name, good) for good in sources(2)], [count] * 4)
 
+    def test_a_frame_with_a_text_that_is_too_long_stores_nothing(self) -> None:
+        code = pa.field("code", pa.string(), metadata={"tidemark.sql_type": "char(3)"})
+        self.db.create_table(self.name, pa.schema([("id", pa.int64()), code]), primary_key="id", buckets=3)
+        with self.assertRaisesRegex(tidemark.InvalidError, "too long"):
+            self.db.write(self.name, pa.table({"id": range(100), "code": [*["a"] * 99, "abcd"]}))
+        self.assertEqual(self.rows("id"), [])
+        self.assertEqual(self.db.write(self.name, pa.table({"id": range(100), "code": ["a"] * 100})), 100)
+
     def test_a_dict_of_strings_is_not_split_into_characters(self) -> None:
         with self.assertRaisesRegex(tidemark.InvalidError, "for one row"):
             self.db.write(self.name, {"from": "OSL", "to": "KIX"})

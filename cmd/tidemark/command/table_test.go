@@ -107,6 +107,16 @@ func TestABadValueStoresNothingOfFilesAndTheEarlierRowsOfALongPipe(t *testing.T)
 	s.fails("write t --buckets 2", "", ExitUsage, "needs --create")
 }
 
+func TestATextThatIsTooLongForItsColumnStoresNothingOfFiles(t *testing.T) {
+	s := newTableShell(t)
+	s.run("sql -", "create table t (code varchar(3))")
+	path := filepath.Join(t.TempDir(), "first.csv")
+	require.NoError(t, os.WriteFile(path, []byte("code\nabc\n"), 0o600))
+	s.fails("write t --dry-run", "code\nabcd\n", ExitFailed, "too long for varchar(3)")
+	s.fails("write t "+path+" -", "code\nabcd\n", ExitFailed, "too long for varchar(3)\n0 rows stored")
+	s.csv("read t", "code\n")
+}
+
 func TestTableDescribeShowsLiveAndStoredBytes(t *testing.T) {
 	s := newTableShell(t)
 	s.run("write t --create", "n\n1\n2\n")

@@ -241,7 +241,9 @@ func (w *writing) checkFiles(table *protocol.Table) error {
 		if err != nil {
 			return err
 		}
-		kept, err := file.Check(target, room, func(rows arrow.RecordBatch) error { return checkSums(table.Options, file.Present(rows)) })
+		kept, err := file.Check(target, room, func(rows arrow.RecordBatch) error {
+			return cmp.Or(checkSums(table.Options, file.Present(rows)), arrowcast.CheckDeclared(rows))
+		})
 		if err != nil {
 			return err
 		}
@@ -322,7 +324,7 @@ func (w *writing) writeFile(ctx context.Context, table *protocol.Table, file *ta
 		}
 		w.meter.add(rows.NumRows())
 		if w.dryRun {
-			return nil
+			return arrowcast.CheckDeclared(rows)
 		}
 		if err := w.openWriter(ctx, table); err != nil {
 			return err

@@ -51,7 +51,7 @@ def _is_one_batch(table: Description, rows: pa.Table) -> bool:
 
 
 def _check_values(connection: Connection, table: Description, reader: pa.RecordBatchReader) -> None:
-    """Sends only the columns that the server would convert, or that have a null which it would refuse."""
+    """Sends only the columns that the server would convert or hold to a declaration, or that have a null which it would refuse."""
     fields = [field for field in table.schema if reader.schema.names.count(field.name) == 1]
     if table.options.get("add_columns"):  # the write may add fields to a struct, and give a column of nulls a type
         fields = [field for field in fields if not pa.types.is_nested(field.type) and field.type != pa.null()]
@@ -66,7 +66,8 @@ def _check_values(connection: Connection, table: Description, reader: pa.RecordB
 
 def _may_not_fit(values: pa.ChunkedArray, field: pa.Field) -> bool:
     has_type = values.type == field.type or (values.type in _TEXT and field.type in _TEXT)
-    return not has_type or (values.null_count > 0 and not field.nullable)
+    is_declared = b"tidemark.sql_type" in (field.metadata or {})  # as varchar(n) and an enum are
+    return not has_type or is_declared or (values.null_count > 0 and not field.nullable)
 
 
 def check_first_rows(connection: Connection, name: str, schema: pa.Schema, options: Document, rows: pa.Table) -> None:

@@ -124,6 +124,22 @@ func (r *textRule) fit(text string) (string, error) {
 	return kept, nil
 }
 
+// CheckDeclared returns the error that a [Converter] would give for a text that the [Declared] of its column refuses.
+func CheckDeclared(rows arrow.RecordBatch) error {
+	if textRules(rows.Schema()) == nil {
+		return nil
+	}
+	fields := rows.Schema().Fields()
+	for i := range fields {
+		fields[i].Nullable = true // as in the row of a delete
+	}
+	c, err := ByName(rows.Schema(), arrow.NewSchema(fields, nil))
+	if err != nil {
+		return err
+	}
+	return c.Each(rows, func(arrow.RecordBatch) error { return nil })
+}
+
 // applyRule returns the values of a column as they are stored.
 func (g *gatherer) applyRule(r *textRule, column arrow.Array, mode ruleMode) arrow.Array {
 	if list, isList := column.(array.ListLike); isList && list.Len() > 0 {
