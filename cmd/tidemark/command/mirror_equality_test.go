@@ -165,6 +165,27 @@ func TestMirrorCopiesAgainAPartitionWhoseDirectoryIsLost(t *testing.T) {
 	require.Equal(t, []string{"0=a", "1=b", "2=c"}, target.readUntil("orders", kgo.NewOffset().AtStart(), "c"))
 }
 
+// takeJobs returns the next records of a share group that starts at the beginning, one in a line.
+func (s mirrorSide) takeJobs(topic string, n int) string {
+	s.run("group", "config", "workers", "--config", "share.auto.offset.reset=earliest")
+	return s.run("consume", topic, "--group", "workers", "--group-protocol", "share", "--max", fmt.Sprint(n)).Out
+}
+
+func TestAForcedPromotionOfAWholeLogRepeatsNothingForAShareGroup(t *testing.T) {
+	onEachStorage(t, func(t *testing.T, source, target mirrorSide) {
+		source.run("topic", "create", "orders")
+		write(t, source.client(), "orders", 0, "a")
+		target.run("mirror", "create", "m", "--from", source.Addr(), "--topics", "orders")
+		target.awaitEnd(mirrorapi.Mirroring, 1)
+		require.Equal(t, "a\n", target.takeJobs("orders", 1))
+		target.run("mirror", "promote", "m", "--force")
+		for _, job := range []string{"x", "y"} {
+			write(t, target.client(), "orders", 0, job)
+			require.Equal(t, job+"\n", target.takeJobs("orders", 1))
+		}
+	})
+}
+
 func TestAForcedPromotionTakesGroupsBackToTheEndOfALogThatWasNotCopiedAgain(t *testing.T) {
 	t.Parallel()
 	source, target := newMirrorPair(t)
@@ -173,10 +194,12 @@ func TestAForcedPromotionTakesGroupsBackToTheEndOfALogThatWasNotCopiedAgain(t *t
 	source.commit("g", "orders", 2)
 	target.run("mirror", "create", "m", "--from", source.Addr(), "--topics", "orders")
 	target.eventually(func(c *assert.CollectT) { require.EqualValues(c, 2, target.committed("g", "orders").At) })
+	require.Equal(t, "a\nb\n", target.takeJobs("orders", 2))
 	target.run("mirror", "pause", "m")
 	target.whileAway(func() { require.NoError(t, vfs.RemoveAll(target.FS, filepath.Join(nodetest.DataDir, "orders-0"))) })
 	target.run("mirror", "promote", "m", "--force")
 	write(t, target.client(), "orders", 0, "x", "y", "z")
+	require.Equal(t, "x\n", target.takeJobs("orders", 1))
 	committed := target.committed("g", "orders")
 	require.Equal(t, "orders", committed.Topic)
 	require.Zero(t, committed.At)

@@ -330,6 +330,22 @@ func TestEveryOrderOfAMirrorWhoseSourceDeletesHeldRecords(t *testing.T) {
 	})
 }
 
+func TestEveryOrderOfAMirrorsForcedPromotionAfterItHasLostItsLog(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: []nodes.Topic{{Name: nodes.Offsets, Replicas: []int32{2, 3}, Kind: nodes.Internal}, {Name: "t", IsMirrored: true}},
+		Before: []nodes.Action{
+			nodes.Mirror(), nodes.Reassign("t", 1), nodes.JoinShareGroup("t"), nodes.Attempt(nodes.Accept("t", 1)),
+			nodes.PutInSource("a"), nodes.PutInSource("b"), nodes.Wait(2 * time.Second), nodes.Accept("t", 1), nodes.CommitOffset("t"),
+			nodes.LoseSource(), nodes.LoseOnlyReplica(1, "t"), nodes.ElectUnclean("t", 1),
+		},
+		Steps: []nodes.Action{
+			nodes.Promote(),
+			nodes.Sequence(nodes.Write("t"), nodes.Attempt(nodes.Accept("t", 1)), nodes.Attempt(nodes.Accept("t", 1))),
+			nodes.WithoutFaults(nodes.Sequence(nodes.Stop(1), nodes.Start(1))), // the next load must not go back again
+		},
+	})
+}
+
 func TestEveryOrderOfAMirrorsReturnAfterItsSourceHasRemovedATombstone(t *testing.T) {
 	compact := nodes.CompactSource()
 	nodes.Explore(t, nodes.Scene{

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 )
@@ -230,19 +231,14 @@ func (p *promotion) admitProducers(ctx context.Context) error {
 			return err
 		}
 	}
-	sealed := p.host.gather(ctx, mirrorapi.NodeSeal, p.mirror.Name)
+	if err := p.rewindForced(ctx, topics); err != nil {
+		return err
+	}
+	// A leader answers only in the epoch that this node knows, so no producer can come before that of a rewind.
+	if err := p.sealLogs(ctx, topics); err != nil {
+		return err
+	}
 	for _, t := range topics {
-		ends := byIndex(sealed.Partitions[t.Name])
-		for index := range t.Partitions(p.host.options.Meta.View()) {
-			at, ok := ends[index]
-			if !ok {
-				return waitFor("%s-%d is not committed here yet %s", t.Name, index, strings.Join(sealed.Problems, "; "))
-			}
-			t.Ends = append(t.Ends, at.End)
-		}
-		if err := p.limitGroupOffsets(ctx, t); err != nil {
-			return err
-		}
 		t.State = partition.Promoted
 		t.PromotedMs = p.host.options.Env.Now().UnixMilli()
 		if err := t.Save(ctx, p.host.options.Meta); err != nil {
@@ -254,18 +250,68 @@ func (p *promotion) admitProducers(ctx context.Context) error {
 	return nil
 }
 
-// limitGroupOffsets records a rewind at the ends of a forced promotion, since a log may have lost records that were not copied again.
-// Its epoch is 0, so a late attempt changes nothing, and it moves only the offsets of groups, which go by its time.
-func (p *promotion) limitGroupOffsets(ctx context.Context, t *mirrorstate.Topic) error {
-	if t.SourceEnds != nil {
+// sealLogs has the leaders seal the logs of the topics, and sets their Ends.
+func (p *promotion) sealLogs(ctx context.Context, topics []*mirrorstate.Topic) error {
+	sealed := p.host.gather(ctx, mirrorapi.NodeSeal, p.mirror.Name)
+	for _, t := range topics {
+		ends := byIndex(sealed.Partitions[t.Name])
+		t.Ends = nil
+		for index := range t.Partitions(p.host.options.Meta.View()) {
+			at, ok := ends[index]
+			if !ok {
+				return waitFor("%s-%d is not committed here yet %s", t.Name, index, strings.Join(sealed.Problems, "; "))
+			}
+			t.Ends = append(t.Ends, at.End)
+		}
+	}
+	return nil
+}
+
+// rewindForced takes readers back to the ends of the topics whose promotion is forced, since a log may have lost records that were
+// not copied again.
+func (p *promotion) rewindForced(ctx context.Context, topics []*mirrorstate.Topic) error {
+	forced := slices.DeleteFunc(slices.Clone(topics), func(t *mirrorstate.Topic) bool { return t.SourceEnds != nil })
+	if len(forced) == 0 {
 		return nil
 	}
+	if err := p.sealLogs(ctx, forced); err != nil {
+		return err
+	}
+	// Another attempt may admit producers meanwhile. Either this one then sees its rewinds, or no producer has written by nowMs.
 	nowMs := p.host.options.Env.Now().UnixMilli()
+	if err := jobrecord.CatchUp(ctx, p.host.options.Meta); err != nil {
+		return err
+	}
 	var commands []meta.Command
-	for index, end := range t.Ends {
-		commands = append(commands, rewindstate.Mark{Topic: t.ID, Partition: int32(index)}.Record(nowMs, 0, end)...)
+	for _, t := range forced {
+		commands = append(commands, p.missingRewinds(t, nowMs)...)
 	}
 	return p.host.options.Meta.DoAll(ctx, commands...)
+}
+
+// missingRewinds returns the commands that record a rewind at each end of a topic and begin its leader epoch, unless that is done.
+func (p *promotion) missingRewinds(t *mirrorstate.Topic, nowMs int64) (commands []meta.Command) {
+	served, isServed := p.host.options.Backend.Topics().ByID(t.ID) // has the epochs of object topics too
+	view := p.host.options.Meta.View()
+	topic, exists := view.TopicByID(t.ID)
+	if !isServed || !exists {
+		return nil
+	}
+	var next int32
+	for _, at := range served.Partitions {
+		next = max(next, at.LeaderEpoch+1)
+	}
+	for index, end := range t.Ends {
+		history := rewindstate.Of(view, topic, int32(index))
+		rewound, found := history.EndAfter(-1)
+		if !found || rewound > end || history.Epoch() > served.Partitions[index].LeaderEpoch {
+			commands = append(commands, rewindstate.Mark{Topic: t.ID, Partition: int32(index), Epoch: next}.Record(nowMs, 0, end)...)
+		}
+	}
+	if len(commands) == 0 {
+		return nil
+	}
+	return append(commands, meta.RaiseLeaderEpochsTo{ID: t.ID, Epoch: next})
 }
 
 // seal ends the mirroring of the logs that this node leads in topics that are being promoted, and reports those that are done.

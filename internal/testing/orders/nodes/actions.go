@@ -100,7 +100,7 @@ func Wipe(node int32) Action {
 }
 
 // LoseOnlyReplica is [Wipe] for the only replica of a topic, whose records are given up. The group's offset must then end up at 0,
-// so the scene must not commit again.
+// so the scene must not commit again. A share group that has accepted records must get every new one.
 func LoseOnlyReplica(node int32, topic string) Action {
 	return changeMachines("loses the only replica on", []int32{node}, func(m *machine) {
 		c := m.cluster
@@ -108,6 +108,9 @@ func LoseOnlyReplica(node int32, topic string) Action {
 		c.update(func() {
 			clear(c.history(topic).fixed)
 			c.groupOffset, c.rewoundTopic = 0, topic
+			if len(c.accepted) > 0 {
+				c.accepted, c.delivered = map[int64]bool{}, map[int64]bool{}
+			}
 		})
 		m.wipe(nil)
 	})
@@ -303,6 +306,18 @@ func DeleteRecords(topic string, below int64) Action {
 // Elect makes a node the preferred replica of a topic, and asks it for an election.
 func Elect(topic string, node int32) Action {
 	return action(func(c *cluster) bool { return c.elect(topic, node) }, "elects %d for %s", node, topic)
+}
+
+// ElectUnclean asks a node for an unclean election, until it leads a topic.
+func ElectUnclean(topic string, node int32) Action {
+	return action(func(c *cluster) bool {
+		return c.retry(recoveryTime, func() bool {
+			request := &kmsg.ElectLeadersRequest{Version: 1, ElectionType: 1, TimeoutMillis: int32(requestTimeout.Milliseconds())}
+			request.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{0}}}
+			c.tell(node, request)
+			return c.awaitFor(requestPatience, func() bool { return c.leaderLocked(topic) == node })
+		})
+	}, "elects %d for %s, although it has lost records", node, topic)
 }
 
 func (c *cluster) elect(topic string, node int32) bool {

@@ -115,7 +115,7 @@ func (s *session) releaseClaimsLocked() {
 	s.claims = nil
 }
 
-// describePlacement returns what decides who leads, follows, uploads and moves. It leaves out the order of the replicas, whose
+// describePlacement returns what decides who leads, follows, uploads, moves and rewinds. It leaves out the order of the replicas, whose
 // change only prepares an election.
 func describePlacement(view *meta.State) string {
 	var text strings.Builder
@@ -129,7 +129,7 @@ func describePlacement(view *meta.State) string {
 			fmt.Fprintf(&text, " but %v, eligible %v, %d ends; ", unverified, a.Eligible, len(a.LogEnds))
 		}
 	}
-	for _, prefix := range []string{"tiered/", "moves/"} {
+	for _, prefix := range []string{"tiered/", "moves/", "rewinds/recorded/"} {
 		for _, stored := range view.List(prefix) {
 			fmt.Fprintf(&text, "%s%d ", prefix, stored.Version)
 		}

@@ -53,20 +53,42 @@ func (c *cluster) describeMirror() mirrorapi.Partition {
 func (c *cluster) endMirror() {
 	var err error
 	isRight := c.retry(recoveryTime, func() bool {
-		err = c.compareMirror()
+		if c.source.node != nil { // see [LoseSource]
+			err = c.compareMirror()
+		}
 		return err == nil
 	})
 	if !isRight {
 		c.failf("the mirror neither equals its source nor has paused for a reason: %v", err)
 	}
-	isPromoted := c.retry(recoveryTime, func() bool {
-		var answer *mirrorapi.Response
-		answer, err = mirrorapi.Call(c.life, c.at(3), &mirrorapi.Request{Action: mirrorapi.Promote, Name: mirrorName, Force: true})
-		return err == nil && answer.Waiting == ""
-	})
-	if !isPromoted {
+	if err := c.promote(recoveryTime); err != nil {
 		c.failf("the mirror cannot be promoted: %v", err)
 	}
+}
+
+// Promote forces the promotion of the mirror. An attempt that a fault holds up goes on beside the following steps.
+func Promote() Action {
+	return action(func(c *cluster) bool {
+		isPromoted := false
+		c.background(func() {
+			err := c.promote(failoverPatience)
+			c.update(func() { isPromoted = err == nil })
+		})
+		return c.awaitFor(failoverPatience, func() bool { return isPromoted })
+	}, "promotes the mirror by force")
+}
+
+// promote returns why the last attempt within a time has not finished.
+func (c *cluster) promote(limit time.Duration) (err error) {
+	c.retry(limit, func() bool {
+		var answer *mirrorapi.Response
+		answer, err = mirrorapi.Call(c.life, c.at(3), &mirrorapi.Request{Action: mirrorapi.Promote, Name: mirrorName, Force: true})
+		if err == nil && answer.Waiting != "" {
+			err = errors.New(answer.Waiting)
+		}
+		return err == nil
+	})
+	return err
 }
 
 // compareMirror returns an error while the mirror may still have work to do. What no further work could mend fails the run.

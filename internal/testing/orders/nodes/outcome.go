@@ -41,6 +41,7 @@ func (c *cluster) checkOutcome() {
 	}
 	if topic := locked(c, func() string { return c.rewoundTopic }); topic != "" {
 		c.checkGroupRewound(topic)
+		c.checkShareGroupRewound(topic)
 	}
 }
 

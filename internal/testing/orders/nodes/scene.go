@@ -120,6 +120,7 @@ type cluster struct {
 	ahead        time.Duration   // of the records' timestamps
 	groupOffset  int64           // the highest whose commit was acknowledged
 	accepted     map[int64]bool  // the offsets whose acceptance by the share group was confirmed
+	delivered    map[int64]bool  // the offsets that the share group has got since [LoseOnlyReplica]; nil unless it had accepted any before
 	shareEpochs  map[int32]int32 // of the next request of the session at each node
 	rewoundTopic string          // has lost the records below groupOffset
 	isRecovered  bool            // by [Recover] or [RestoreMetadata]

@@ -3,6 +3,7 @@ package nodes
 import (
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -42,6 +43,7 @@ func (cl client) accept(topic string) bool {
 	if fetched == nil || len(fetched.AcquiredRecords) == 0 {
 		return false
 	}
+	c.update(func() { c.noteDeliveriesLocked(fetched) })
 	r := fetched.AcquiredRecords[0]
 	for offset := r.FirstOffset; offset <= r.LastOffset; offset++ {
 		if accepted[offset] {
@@ -59,6 +61,35 @@ func (cl client) accept(topic string) bool {
 		}
 	})
 	return true
+}
+
+func (c *cluster) noteDeliveriesLocked(fetched *kmsg.ShareFetchResponseTopicPartition) {
+	if c.delivered == nil {
+		return
+	}
+	for _, r := range fetched.AcquiredRecords {
+		for offset := r.FirstOffset; offset <= r.LastOffset; offset++ {
+			c.delivered[offset] = true
+		}
+	}
+}
+
+// checkShareGroupRewound fetches as a member does, once the topic has new records at the lost offsets.
+func (c *cluster) checkShareGroupRewound(topic string) {
+	if locked(c, func() bool { return c.delivered == nil }) {
+		return
+	}
+	var skipped []record
+	c.retry(2*recoveryTime, func() bool { // the lock of a lost answer runs out meanwhile
+		c.at(c.leader(topic)).accept(topic)
+		c.update(func() {
+			skipped = slices.DeleteFunc(c.history(topic).inOrder(), func(r record) bool { return c.delivered[r.offset] })
+		})
+		return len(skipped) == 0
+	})
+	if len(skipped) > 0 {
+		c.failf("the share group skips %v of %s", skipped, topic)
+	}
 }
 
 type acknowledgement = kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch

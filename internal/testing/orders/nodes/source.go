@@ -147,6 +147,9 @@ func CopySource() Action {
 	}, "copies the disk of the source")
 }
 
+// LoseSource stops the source for good, so the mirror need not equal it.
+func LoseSource() Action { return sourceAction((*source).stop, "loses the source") }
+
 // RestoreSource restarts the source from the disk of [CopySource], so that new records get old offsets in the same leader epoch.
 func RestoreSource() Action {
 	return sourceAction(func(s *source) bool {
