@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,7 +16,7 @@ import (
 
 // getsNothing reports whether a fetch of a second ends without records.
 func (m *member) getsNothing() bool {
-	resp := do[*kmsg.ShareFetchResponse](m.shareRig, m.own.Broker(1), &kmsg.ShareFetchRequest{
+	resp := do[*kmsg.ShareFetchResponse](m.shareRig, m.own.Broker(m.node), &kmsg.ShareFetchRequest{
 		GroupID: new("g"), MemberID: &m.id, ShareSessionEpoch: m.epoch, MaxWaitMillis: 1000, MaxBytes: 1 << 20, MaxRecords: 9,
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}},
 	})
@@ -94,5 +95,28 @@ func TestShare_ALastAttemptAfterACrashWaitsUntilTheMemberHoldsNothingElse(t *tes
 		require.True(t, busy.getsNothing())
 		require.NoError(t, busy.ack(0, 0, accept))
 		require.Equal(t, "[1#3]", busy.fetch(9))
+	})
+}
+
+// Each node leads in turn, so at least two of them are not the coordinator.
+func TestShare_AChangeOfTheLeaderDoesNotUseUpTheLastAttempt(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		s := newShareRig(t, nil, nodetest.NewCluster(t, 3)...)
+		s.set("share.delivery.count.limit", "1")
+		s.produce(0)
+		var former *member
+		for round, node := range []int32{1, 2, 3, 1} {
+			_, err := kadm.NewClient(s.client).AlterPartitionAssignments(s.ctx, kadm.AlterPartitionAssignmentsReq{"jobs": {0: {node}}})
+			require.NoError(t, err)
+			<-time.After(10 * time.Second)
+			if former != nil {
+				former.own.Close()
+			}
+			worker := s.join(fmt.Sprint(round))
+			worker.node = int(node)
+			require.Equal(t, "[0#1]", worker.fetch(9))
+			require.NoError(t, worker.ack(0, 0, renew), "this stores the state while the record is locked")
+			former = worker
+		}
 	})
 }

@@ -112,19 +112,20 @@ type member struct {
 	*shareRig
 	own   *kgo.Client
 	id    string
+	node  int // that has the session
 	epoch int32
 }
 
 func (s *shareRig) join(id string) *member {
 	require.Zero(s, s.heartbeat("g", id, 0).ErrorCode)
-	return &member{shareRig: s, own: s.connect(), id: id}
+	return &member{shareRig: s, own: s.connect(), id: id, node: 1}
 }
 
 // fetch waits for up to n records, and returns them as OFFSET#DELIVERY.
 func (m *member) fetch(n int32) string {
 	var got []string
 	for got == nil {
-		resp := do[*kmsg.ShareFetchResponse](m.shareRig, m.own.Broker(1), &kmsg.ShareFetchRequest{
+		resp := do[*kmsg.ShareFetchResponse](m.shareRig, m.own.Broker(m.node), &kmsg.ShareFetchRequest{
 			GroupID: new("g"), MemberID: &m.id, ShareSessionEpoch: m.epoch, MaxWaitMillis: 600_000, MaxBytes: 1 << 20, MaxRecords: n, ShareAcquireMode: 1,
 			Topics: []kmsg.ShareFetchRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}},
 		})
@@ -140,7 +141,7 @@ func (m *member) fetch(n int32) string {
 }
 
 func (m *member) ack(first, last int64, types ...int8) error {
-	resp := do[*kmsg.ShareAcknowledgeResponse](m.shareRig, m.own.Broker(1), &kmsg.ShareAcknowledgeRequest{
+	resp := do[*kmsg.ShareAcknowledgeResponse](m.shareRig, m.own.Broker(m.node), &kmsg.ShareAcknowledgeRequest{
 		GroupID: new("g"), MemberID: &m.id, ShareSessionEpoch: m.epoch, IsRenewAck: true,
 		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: m.topic, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{
 			AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{FirstOffset: first, LastOffset: last, AcknowledgeTypes: types}},
