@@ -104,6 +104,9 @@ func (a *attempt) claim(ctx context.Context) (err error) {
 }
 
 func (a *attempt) run(ctx context.Context) (err error) {
+	if err := a.expectStatement(&tablecatalog.Change{}); err != nil { // saves a copy that could not be swapped
+		return err
+	}
 	if err := a.service.loadCondition(ctx, a.record); err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -28,11 +29,26 @@ const dayAndN = "day int32, n int64"
 
 func byDay() protocol.Options { return protocol.Options{PartitionBy: []string{"day"}} }
 
+// lock returns the load that holds a table's lock for a statement.
+func (r *rig) lock(t *tablecatalog.Table) tablecatalog.Load {
+	r.t.Helper()
+	name := fmt.Sprint("statement", t.ID)
+	if _, found := tablecatalog.FindLoad(r.node.Meta.View(), name); !found {
+		l := tablecatalog.Load{Staged: name, Node: hosttest.NodeID, NodeEpoch: r.node.Epoch()}
+		var change tablecatalog.Change
+		change.Lock(&l, t.ID)
+		change.PutLoad(l)
+		require.NoError(r.t, r.node.Catalog.Commit(r.ctx, &change))
+	}
+	l, _ := tablecatalog.FindLoad(r.node.Meta.View(), name)
+	return l
+}
+
 // plannedChanges removes some rows of "t", and adds others unless they are empty.
 func (r *rig) plannedChanges(added string, removed ...string) RowChanges {
 	r.t.Helper()
 	t := r.table()
-	changes := RowChanges{Removed: OffsetSet{}, Schema: t.Newest().ID}
+	changes := RowChanges{Load: r.lock(t).Staged, Removed: OffsetSet{}, Schema: t.Newest().ID}
 	for b := range bucketsOf(t) {
 		require.NoError(r.t, r.service.scan(r.ctx, b.ticket(t), func(rows arrow.RecordBatch, info protocol.Batch) error {
 			for row, line := range arrowtest.Lines(rows) {
@@ -133,6 +149,22 @@ func TestTheMetadataOfASchemaDoesNotPreventAMove(t *testing.T) {
 		_, written := r.change("", "[1,1]")
 		require.Zero(t, written)
 		require.Equal(t, "[2,2]", r.rows())
+	})
+}
+
+func TestAStatementTakesNoEffectAfterItsNodeHasRestarted(t *testing.T) {
+	run(t, dayAndN, byDay(), func(t *testing.T, r *rig) {
+		r.write(dayAndN, "[1,1] [2,2]")
+		r.stop()
+		r.startChanges(r.plannedChanges("", "[1,1]"))
+		ofEarlierProcess := r.lock(r.table())
+		ofEarlierProcess.NodeEpoch--
+		var change tablecatalog.Change
+		change.PutLoad(ofEarlierProcess)
+		require.NoError(t, r.node.Catalog.Commit(r.ctx, &change))
+		r.startService()
+		require.Equal(t, "its statement was cut off", r.ended().Reason)
+		require.Equal(t, "[1,1] [2,2]", r.rows())
 	})
 }
 

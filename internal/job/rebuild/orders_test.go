@@ -66,6 +66,30 @@ func TestEveryOrderOfAMoveOfPartitionsAWriterAndATakeover(t *testing.T) {
 	})
 }
 
+// B drops the load as it would if the statement's node were lost. A's view of the metadata may still have it.
+func TestEveryOrderOfAStatementsSwapAndTheLossOfItsLock(t *testing.T) {
+	orders.Explore(t, orders.Bound{Faults: sweep.Count(1, 2), Samples: 10}, func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		leader := newRig(w.T, hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), mem.New()), dayAndN, protocol.Options{})
+		leader.write(dayAndN, "[1,1] [1,2]")
+		old := leader.table()
+		leader.stop()
+		leader.startChanges(leader.plannedChanges("", "[1,1]"))
+		owner := leader.connect(w.OpenLog("A", metadata))
+		var seen meta.TableID
+		w.Step("A", "copies and swaps", func(ctx context.Context) { owner.own(ctx, old.ID) })
+		w.Step("B", "drops the statement's load, and looks at the table", func(ctx context.Context) {
+			require.NoError(w.T, leader.node.Catalog.DropLoad(ctx, leader.lock(old)))
+			seen = leader.table().ID
+		})
+		w.Settle()
+		leader.own(leader.ctx, old.ID)
+		if now := leader.table(); now.ID != seen || now.Lifecycle.Phase != tablecatalog.Ordinary {
+			w.Failf("the table was %d without the lock, and is now %d in phase %q", seen, now.ID, now.Lifecycle.Phase)
+		}
+	})
+}
+
 // The table that got the moved stream is replaced in turn, or gets a lake. Either could take the rows from the first old table.
 func TestEveryOrderOfTheExpiryOfAnOldTableThatReadsAMovedStream(t *testing.T) {
 	for name, endanger := range map[string]func(*rig){"rebuild": func(r *rig) { r.rebuildWithShortKeep() }, "lake": (*rig).addLake} {

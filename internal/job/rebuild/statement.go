@@ -83,6 +83,8 @@ func (s OffsetSet) apply(all numberedRows) (arrow.RecordBatch, []int32, error) {
 
 // RowChanges is what a statement does to a log. It is stored with the rebuild.
 type RowChanges struct {
+	// Load names the statement's [tablecatalog.Load], which holds the table's lock. The rebuild stops without it.
+	Load string `json:"load"`
 	// Removed has RemovedRows rows. It is stored in the place of a condition.
 	Removed     OffsetSet `json:"-"`
 	RemovedRows int64     `json:"removed_rows"`
@@ -108,6 +110,21 @@ func (s *Service) StartChanges(ctx context.Context, t *tablecatalog.Table, chang
 	r.Changes = &changes
 	r.HasWhere = true
 	return s.commitStart(ctx, old, r, &tablecatalog.Change{})
+}
+
+// expectStatement makes a change depend on the lock of the rebuild's statement, if it has one. A client that has lost the statement's
+// node looks at the rows to decide whether to repeat it, so the statement must not take effect after that.
+func (a *attempt) expectStatement(change *tablecatalog.Change) error {
+	if a.record.Changes == nil {
+		return nil
+	}
+	view := a.o.Meta.View()
+	l, found := tablecatalog.FindLoad(view, a.record.Changes.Load)
+	if !found || !l.HasLiveNode(view) {
+		return &StopError{Reason: "its statement was cut off"}
+	}
+	change.ExpectLoad(l)
+	return nil
 }
 
 // copyAdded writes the rows that a statement adds. The staged buckets take each once, as they do those of the old table.

@@ -257,6 +257,9 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, seale
 	if err := a.addMove(swap, old); err != nil {
 		return err
 	}
+	if err := a.expectStatement(swap); err != nil {
+		return err
+	}
 	return a.o.Commit(ctx, swap)
 }
 

@@ -35,7 +35,7 @@ type Load struct {
 	Format  int    `json:"v"`
 	// Node runs the statement, or has taken the load over.
 	Node int32 `json:"node"`
-	// NodeEpoch is that of the process that has committed the load.
+	// NodeEpoch is that of the process that has taken the lock, or committed the load.
 	NodeEpoch int64 `json:"node_epoch,omitempty"`
 
 	// The commit sets the next four. SchemaID is the version of the target that the staged columns belong to, and Buckets its
@@ -69,7 +69,7 @@ func (l Load) HasCommitOf(other Load) bool { return l.IsCommitted() && l.First =
 // IsAppending reports whether the rows are on their way to the target.
 func (l Load) IsAppending() bool { return l.IsCommitted() && !l.IsStopped }
 
-// HasLiveNode reports whether the load's node has neither restarted since the commit, nor been fenced by its cluster.
+// HasLiveNode reports whether the load's node has neither restarted since the lock or the commit, nor been fenced by its cluster.
 func (l Load) HasLiveNode(view *meta.State) bool {
 	node, _ := view.Node(l.Node)
 	broker, _ := view.Broker(l.Node)
@@ -93,14 +93,14 @@ func Loads(view *meta.State) (loads []Load) {
 	return loads
 }
 
-// expectLoad makes a change depend on a load being as it was read.
-func (c *Change) expectLoad(l Load) {
+// ExpectLoad makes a change depend on a load being as it was read.
+func (c *Change) ExpectLoad(l Load) {
 	c.Command.ExpectKeys = append(c.Command.ExpectKeys, meta.ExpectedKey{Key: loadPrefix + l.Staged, Version: l.Version})
 }
 
 // PutLoad stores a load, provided that its record has not changed since it was read.
 func (c *Change) PutLoad(l Load) {
-	c.expectLoad(l)
+	c.ExpectLoad(l)
 	l.Format = loadFormat
 	value, _ := json.Marshal(l) // a plain struct
 	c.Command.Put = append(c.Command.Put, meta.PutKv{Key: loadPrefix + l.Staged, Value: value})
@@ -108,7 +108,7 @@ func (c *Change) PutLoad(l Load) {
 
 // deleteLoad removes the record of a load and its lock, provided that the record has not changed since it was read.
 func (c *Change) deleteLoad(l Load) {
-	c.expectLoad(l)
+	c.ExpectLoad(l)
 	c.Unlock(&l)
 	c.Command.Delete = append(c.Command.Delete, meta.DeleteKv{Key: loadPrefix + l.Staged})
 }

@@ -143,6 +143,8 @@ func (l *load) lock() error {
 		if err != nil || record.Locked != 0 {
 			return err
 		}
+		node, _ := s.o.Meta.View().Node(s.o.NodeID)
+		record.NodeEpoch = node.Epoch
 		change := &tablecatalog.Change{}
 		change.Expect(t)
 		change.Lock(&record, t.ID)

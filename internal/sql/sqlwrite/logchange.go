@@ -63,6 +63,7 @@ func (c *change) rebuildLog() error {
 	if err := w.load.lock(); err != nil {
 		return err
 	}
+	changes.Load = w.load.name
 	start := func(ctx context.Context) (*protocol.Rebuild, error) {
 		return s.o.Rebuilds.StartChanges(ctx, w.table, changes)
 	}
