@@ -133,22 +133,10 @@ func hasName(names []string, name string) bool {
 	return found
 }
 
-// missingSegments returns the bases of the listed segments that have no file of records, in rising order. It first forgets the oldest
-// segments if their indexes have gone too, since that is how operators free a disk by hand.
+// missingSegments returns the bases of the listed segments that have no file of records, in rising order.
 func (m *manifest) missingSegments(names []string) (missing []int64) {
-	isOldest, newest := true, int64(-1)
-	for _, name := range names {
-		if base, ok := logfile.ParseOffset(name); ok && logfile.IsLogName(name) {
-			newest = base
-		}
-	}
 	for _, base := range slices.Sorted(maps.Keys(m.segments)) {
-		has := func(suffix string) bool { return hasName(names, logfile.Name(base, suffix)) }
-		isOldest = isOldest && !slices.ContainsFunc(segmentFiles[:], has) && base < newest
-		switch {
-		case isOldest:
-			delete(m.segments, base)
-		case !has(logfile.LogSuffix):
+		if !hasName(names, logfile.Name(base, logfile.LogSuffix)) {
 			missing = append(missing, base)
 		}
 	}

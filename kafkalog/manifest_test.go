@@ -102,13 +102,40 @@ func TestAnOpenThatFailsLeavesTheTransactionIndexForTheRepair(t *testing.T) {
 	require.Equal(t, want, got)
 }
 
-func TestTheOldestSegmentsMayBeDeletedByHandWithAllTheirFiles(t *testing.T) {
-	fsys, bases, end := closedLog(t)
-	for _, suffix := range segmentFiles {
-		require.NoError(t, vfs.RemoveAll(fsys, logfile.Path(testDir, bases[0], suffix)))
+// withoutOldestSegments returns a closed log whose first two segments have gone with all their files.
+func withoutOldestSegments(t *testing.T) (fsys *memfs.FS, bases []int64, end int64) {
+	fsys, bases, end = closedLog(t)
+	for _, base := range bases[:2] {
+		for _, suffix := range segmentFiles {
+			require.NoError(t, vfs.RemoveAll(fsys, logfile.Path(testDir, base, suffix)))
+		}
 	}
+	return fsys, bases, end
+}
+
+func TestTheOldestSegmentsAreMissedAlthoughTheirIndexesHaveGoneToo(t *testing.T) {
+	fsys, bases, end := withoutOldestSegments(t)
+	b := newBenchOn(t, fsys)
+	for _, clean := range []bool{true, false} {
+		_, err := Open(b.env, testDir, Options{Config: smallSegments(), Clean: clean})
+		require.ErrorAs(t, err, new(*CorruptionError))
+		require.ErrorContains(t, err, logPath(bases[0]))
+	}
+
+	plan := planned(t, fsys, RepairOptions{})
+	require.Len(t, plan.Steps, 1)
+	require.Equal(t, []int64{bases[0], bases[2]}, []int64{plan.Steps[0].First, plan.Steps[0].Next})
+	_, err := plan.Apply()
+	require.NoError(t, err)
+	l := b.open(Options{Config: smallSegments()})
+	require.Equal(t, []int64{bases[2], end}, []int64{l.LogStart(), l.LogEnd()})
+}
+
+func TestALogWithoutAManifestStartsAtItsOldestSegment(t *testing.T) {
+	fsys, bases, end := withoutOldestSegments(t)
+	forgetSynced(t, fsys)
 	l := newBenchOn(t, fsys).open(Options{Config: smallSegments()})
-	require.Equal(t, []int64{bases[1], end}, []int64{l.LogStart(), l.LogEnd()})
+	require.Equal(t, []int64{bases[2], end}, []int64{l.LogStart(), l.LogEnd()})
 }
 
 func TestRetentionFreesAFullDiskThatRefusesTheManifestAtItsWriteOrItsSync(t *testing.T) {

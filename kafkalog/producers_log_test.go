@@ -134,6 +134,7 @@ func TestAFreshRemoteLogReportsZeroUntilItsStartIsEstablished(t *testing.T) {
 	fill(t, l, 9)
 	require.NoError(t, l.Sync())
 	require.NoError(t, l.Close())
+	forgetSynced(t, b.fs)
 	for _, suffix := range []string{logfile.LogSuffix, logfile.IndexSuffix, logfile.TimeIndexSuffix} {
 		require.NoError(t, b.fs.Remove(logfile.Path(testDir, 0, suffix)))
 	}

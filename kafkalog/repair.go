@@ -125,6 +125,7 @@ func PlanRepair(fsys vfs.FS, dir string, o RepairOptions) (*Repair, error) {
 	if err := r.findStart(names); err != nil {
 		return nil, err
 	}
+	r.giveUpOldestSegments(names)
 	for _, s := range r.segments {
 		if err := s.scan(); err != nil {
 			r.Unrepairable = append(r.Unrepairable, err)
@@ -179,6 +180,24 @@ func (r *Repair) findSegments(names []string) error {
 		r.segments = append(r.segments, s)
 	}
 	return nil
+}
+
+// giveUpOldestSegments starts the log after its oldest segments if all their files have gone, as when a disk was freed by hand. To fill
+// their offsets, as those of other missing segments, would hide the copies that a tiered log has of them.
+func (r *Repair) giveUpOldestSegments(names []string) {
+	gone := slices.IndexFunc(r.segments, func(s *repairSegment) bool {
+		return slices.ContainsFunc(segmentFiles[:], func(suffix string) bool { return hasName(names, logfile.Name(s.base, suffix)) })
+	})
+	if gone <= 0 {
+		return
+	}
+	oldest, kept := r.segments[0], r.segments[gone]
+	r.add(RepairStep{
+		Action: MakeAgain, File: manifestFile, First: min(max(oldest.base, r.Start), kept.base), Next: kept.base,
+		Reason: fmt.Sprintf("the segments before %s are missing", kept.name),
+	})
+	kept.before = nil
+	r.segments = r.segments[gone:]
 }
 
 func (r *Repair) add(step RepairStep) {
