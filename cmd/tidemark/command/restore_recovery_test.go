@@ -226,7 +226,8 @@ func (m *restoreModel) detachWAL() {
 	m.check()
 	m.stop()
 	m.remove(wal)
-	m.startAndConfirm(m.execute(m.nodes[0], "wal", "detach", "--lost"))
+	m.execute(m.nodes[0], "wal", "detach", "--lost")
+	m.start()
 }
 
 // repairLog corrupts a record that the last check has found.
@@ -270,10 +271,12 @@ func (m *restoreModel) rebuildFiles() {
 	m.start()
 }
 
-// startAndConfirm ends the suspension of deletion, if the report of a command has announced one.
+// startAndConfirm ends the suspension of deletion. Only metadata that is rebuilt from the disks alone has none, since it keeps every record.
 func (m *restoreModel) startAndConfirm(report string) {
 	m.start()
-	if strings.Contains(report, "deletion is suspended") {
+	if !strings.Contains(report, "topics keep every record") {
+		require.Contains(m.t, report, suspensionNotice)
+		require.Contains(m.t, m.readiness(), suspensionNotice)
 		m.confirm()
 	}
 	m.configureShareGroup()

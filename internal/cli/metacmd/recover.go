@@ -29,7 +29,7 @@ directory.
 
 A store that is in use holds a catalog. From it come back all tables, topics and settings, every acknowledged row of tables and
 object topics, and the segments of tiered topics; also users, ACLs and committed offsets, at most a minute old. The data
-directory may be new. Disk topics whose directories are lost start empty.
+directory may be new. Disk topics whose directories are lost start empty. Nothing is deleted until you have confirmed the settings.
 
 Without a catalog, topics come from the partitions' directories. Their settings are lost, and they keep every record until these
 are set again. Streams are rebuilt from the objects in the store, without the names of their tables.

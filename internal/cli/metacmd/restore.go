@@ -34,7 +34,7 @@ directory and would start empty, and which directories the backup does not know 
 
 A backup that is older than the object store catches up from it, as 'tidemark recover' would; stop every node first. Without
 --store, that is the store in the data directory, or the one that the backup names. In a cluster that uses no store, changes
-made after the backup are lost, and nothing is deleted until you have confirmed its settings. Producer ids that servers may
+made after the backup are lost. Nothing is deleted until you have confirmed the settings. Producer ids that servers may
 have handed out since are skipped, and so are leader epochs that the logs in the data directory show to have begun since.`,
 		Example: `  tidemark restore /backup/tidemark.meta --data-dir /var/lib/tidemark
   tidemark restore /backup/tidemark.meta --data-dir /var/lib/tidemark --execute

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/serverconf"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/node/offline"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 	"github.com/tidemark-io/tidemark/objstore"
 	"github.com/tidemark-io/tidemark/tablet"
 )
@@ -108,6 +109,9 @@ func (r detachReport) print(w io.Writer) error {
 		text += fmt.Sprintf("%s is missing or stale, and comes from the object store\n", r.Recovered.Target)
 		for _, problem := range r.Recovered.Problems {
 			text += fmt.Sprintf("  damaged: %s\n", problem)
+		}
+		if r.Recovered.DeletionSuspended {
+			text += "  " + topicview.SuspensionNotice + "\n"
 		}
 	}
 	did := "would detach"

@@ -94,8 +94,8 @@ type RestoreOptions struct {
 	// Execute carries the restore out; without it nothing changes.
 	Execute bool
 	// SkipProducerIDs is how many producer ids to skip, because servers may have assigned them after the backup was
-	// taken. Leader epochs that began since, according to the logs, are then skipped too, and deletion is suspended
-	// unless the backup catches up from the store. 0 restores the state exactly.
+	// taken. Leader epochs that began since, according to the logs, are then skipped too, and deletion is suspended.
+	// 0 restores the state exactly.
 	SkipProducerIDs uint64
 	// Store is the URL of the cluster's object store, from which an older backup catches up, whatever SkipProducerIDs says. If
 	// it is empty, the store in the data directory or the one that the backup names is used. No server may use the store.
@@ -142,7 +142,7 @@ func RestoreMeta(ctx context.Context, target MetaSource, b meta.Backup, o Restor
 	if err != nil {
 		return nil, err
 	}
-	if o.SkipProducerIDs > 0 && !r.hasCaughtUp() {
+	if o.SkipProducerIDs > 0 && !r.hasAllSettings(state) {
 		state, err = suspendDeletion(state)
 		if err != nil {
 			return nil, err

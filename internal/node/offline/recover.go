@@ -130,7 +130,6 @@ type RecoverOptions struct {
 
 	isWALLost     bool // the WALs then count as empty
 	isKnownNewest bool // the store has nothing newer than the existing log
-	isStoreCopied bool // the store is in the data directory, and so as old as that copy
 }
 
 // RecoverMeta rebuilds a lost metadata log, in the data directory or in etcd. If the object store has a catalog, everything in
@@ -151,7 +150,6 @@ func RecoverMeta(ctx context.Context, name string, o RecoverOptions) (*RecoverPl
 	if d.Identity.ClusterID == "" {
 		d.Node = o.NodeID
 	}
-	o.isStoreCopied = o.FromCopy && o.Store == ""
 	o.Store, o.NodeID = storeURL(o.Store, name), d.Node
 	old, err := target.existing(ctx)
 	if err != nil {

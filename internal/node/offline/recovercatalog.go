@@ -65,7 +65,7 @@ func (d *dataDir) distrust(ctx context.Context, r *storeRecovery, o RecoverOptio
 		}
 	}
 	state, _, err = d.skipAhead(ctx, state, skippedProducerIDs)
-	if err != nil || r.hasCaughtUp() {
+	if err != nil || r.hasAllSettings(state) {
 		return state, err
 	}
 	return suspendDeletion(state)

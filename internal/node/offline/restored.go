@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/placement/regression"
 	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
@@ -76,6 +77,8 @@ func suspendDeletion(state *meta.State) (*meta.State, error) {
 	return storecatalog.Apply(state, suspend)
 }
 
-// hasCaughtUp reports whether a state was brought up to date from all of the store's catalog. Otherwise nothing shows that no retention
-// was raised after it.
-func (r *storeRecovery) hasCaughtUp() bool { return r != nil && r.isComplete && !r.o.isStoreCopied }
+// hasAllSettings reports whether a state certainly has every setting that was acknowledged. Even the whole catalog shows that only for the
+// tablet library: a server changes the settings of disk topics and of nodes also while its store is unavailable.
+func (r *storeRecovery) hasAllSettings(state *meta.State) bool {
+	return r != nil && r.isComplete && streamhost.IsUsedOnlyBy(state, streamhost.Library, streamhost.LibraryWithEtcd)
+}

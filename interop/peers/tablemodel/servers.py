@@ -50,3 +50,5 @@ class Servers:
             shutil.rmtree(server.data)
             server.run("recover", "--store", server.store, "--data-dir", server.data, "--execute")
         server.start()
+        if outage == "recover":
+            server.run("cluster", "alter", "--unset", "tidemark.deletion.suspended")
