@@ -77,6 +77,14 @@ type NodeLevel struct {
 // Level is the one whose commands may be in the log.
 func (s *State) Level() Level { return s.level }
 
+// WithLevel returns the state at a level or above, for a tool that begins a new log with it. Nodes that do not understand the level refuse
+// that log.
+func (s *State) WithLevel(level Level) *State {
+	next := *s
+	next.level = max(s.level, level)
+	return &next
+}
+
 // admits reports whether the commands of a level may be in the log.
 func (s *State) admits(level Level) bool {
 	if level == LevelCluster {

@@ -74,7 +74,7 @@ func suspendDeletion(state *meta.State) (*meta.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	return storecatalog.Apply(state, suspend)
+	return storecatalog.Apply(state.WithLevel(topicview.SuspensionLevel), suspend)
 }
 
 // hasAllSettings reports whether a state certainly has every setting that was acknowledged. Even the whole catalog shows that only for the

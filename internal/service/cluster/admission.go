@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
@@ -57,11 +58,10 @@ func Prepare(ctx context.Context, o Options) (*Member, error) {
 	if err := admitStore(ctx, o); err != nil {
 		return nil, err
 	}
-	levelWait := 3 * cmp.Or(o.SessionTimeout, DefaultSessionTimeout)
-	if err := excludeOldReleases(ctx, o.Meta, o.Member, levelWait); err != nil {
+	if err := excludeOldReleases(ctx, o.Meta, o.Member, o.levelWait()); err != nil {
 		return nil, err
 	}
-	if err := o.Member.AwaitLevel(ctx, meta.LevelCluster, levelWait); err != nil {
+	if err := o.Member.AwaitLevel(ctx, meta.LevelCluster, o.levelWait()); err != nil {
 		return nil, err
 	}
 	if err := o.Member.Upgrade(ctx); err != nil && !errors.As(err, new(*meta.LevelError)) {
@@ -79,6 +79,11 @@ func Prepare(ctx context.Context, o Options) (*Member, error) {
 	m.lease = readlease.New(o.Meta, self, m.askToConfirm)
 	o.Env.Go(func() { m.lease.Run(o.Env.Life) })
 	return m, m.checkRegression(ctx)
+}
+
+// levelWait is long enough for the liveness key of a killed node to expire.
+func (o Options) levelWait() time.Duration {
+	return 3 * cmp.Or(o.SessionTimeout, DefaultSessionTimeout)
 }
 
 // Outdated reports whether the node started from an old copy of its data directory. None of its replicas is in sync then.

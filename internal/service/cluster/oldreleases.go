@@ -26,15 +26,20 @@ func excludeOldReleases(ctx context.Context, log *meta.Log, member *meta.Member,
 	if !isRefused {
 		return err
 	}
-	var facts []string
-	for _, node := range refusal.Behind {
-		facts = append(facts, fmt.Sprintf("node %d is running version %q", node.Node, node.Build))
-	}
+	facts := runningVersions(refusal)
 	for _, node := range old {
 		facts = append(facts, fmt.Sprintf("node %d was last started with a release before 0.10.0", node))
 	}
 	return fmt.Errorf("this release joins a running cluster only if every node has release 0.10.0 or later, but %s: "+
 		"upgrade every node to 0.10.0 first, or stop all nodes and start them with this release", strings.Join(facts, ", "))
+}
+
+// runningVersions describes the nodes that keep a level from rising.
+func runningVersions(refusal *meta.LevelError) (facts []string) {
+	for _, node := range refusal.Behind {
+		facts = append(facts, fmt.Sprintf("node %d is running version %q", node.Node, node.Build))
+	}
+	return facts
 }
 
 // oldBrokers returns the brokers, live or not, whose last process was of a release before 0.10.0.
