@@ -119,9 +119,11 @@ func TestEveryOrderOfTheFirstStartsAfterARecovery(t *testing.T) {
 
 func TestEveryOrderOfTheFirstStartsWithAnOutdatedRetention(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
-		Topics: []nodes.Topic{{Name: "t", Replicas: []int32{1}, CommitsAlone: true}},
-		Before: []nodes.Action{nodes.Write("t"), nodes.Stop(1), nodes.Stop(2), nodes.Stop(3), nodes.RestoreMetadata("t")},
-		Steps:  []nodes.Action{nodes.Attempt(nodes.Start(1)), nodes.Start(2, 3), nodes.WithoutFaults(nodes.Wait(300 * time.Millisecond))},
+		Topics: []nodes.Topic{{Name: nodes.Offsets, Replicas: []int32{2, 1, 3}, Kind: nodes.Internal}, {Name: "t", Replicas: []int32{1}, CommitsAlone: true}},
+		Before: []nodes.Action{
+			nodes.CommitOffset("t"), nodes.Write("t"), nodes.Stop(1), nodes.Stop(2), nodes.Stop(3), nodes.LoseOffsets(1), nodes.RestoreMetadata("t"),
+		},
+		Steps: []nodes.Action{nodes.Attempt(nodes.Start(1)), nodes.WithoutFaults(nodes.Start(2, 3))},
 	})
 }
 

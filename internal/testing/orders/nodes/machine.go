@@ -248,12 +248,16 @@ func (m *machine) crash(kind orders.Kind) {
 func (m *machine) wipe(beforeStart func(*process, *memfs.FS)) {
 	m.crash(orders.PowerCut)
 	m.cluster.update(func() {
-		b, _ := m.cluster.view.Broker(m.id)
-		m.wipedEpoch = b.Epoch
-		m.disk = memfs.New()
+		m.replaceDiskLocked()
 		m.beforeStart = beforeStart
 		m.isOn = true
 	})
+}
+
+func (m *machine) replaceDiskLocked() {
+	b, _ := m.cluster.view.Broker(m.id)
+	m.wipedEpoch = b.Epoch
+	m.disk = memfs.New()
 }
 
 // stop begins a clean stop. A node that cannot reach the metadata is killed instead.

@@ -78,10 +78,11 @@ func (s *session) Append(ctx context.Context, index uint64, data []byte) error {
 	return err
 }
 
-// call also returns when the process begins to stop. A start has no faults, which would only make it later.
+// call also returns when the process begins to stop. A start has faults only after a restore, when its open logs could meanwhile
+// follow outdated settings. Otherwise they would only make it later.
 func (s *session) call(operation, detail string) {
-	p := s.process
-	if !locked(p.machine.cluster, func() bool { return p.isReady }) {
+	p, c := s.process, s.process.machine.cluster
+	if !locked(c, func() bool { return p.isReady || c.isRecovered }) {
 		return
 	}
 	_ = p.call(p.serving, orders.Request{Operation: operation, Detail: detail, Kinds: []orders.Kind{orders.Delay}})

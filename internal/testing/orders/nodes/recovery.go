@@ -3,7 +3,7 @@ package nodes
 import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/placement/regression"
-	"github.com/tidemark-io/tidemark/vfs/memfs"
+	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // Recover gives all nodes empty disks, and marks the metadata as the command `recover` does. No node may run. The records are given
@@ -16,7 +16,7 @@ func Recover() Action {
 				clear(h.fixed)
 			}
 			for _, m := range c.machines {
-				m.disk = memfs.New()
+				m.replaceDiskLocked()
 			}
 		})
 		if err := c.markMetadata(); err != nil {
@@ -27,19 +27,26 @@ func Recover() Action {
 }
 
 // RestoreMetadata makes the metadata older than all disks, as a snapshot of etcd does, with a retention that would delete all records
-// of a topic. No node may run. The syncs of a node's position have faults from now on.
+// of a topic. No node may run. Starts have faults from now on. The retention is by size, since none by age runs before the clocks agree.
 func RestoreMetadata(topic string) Action {
 	return action(func(c *cluster) bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.isRecovered = true
 		t, _ := c.view.Topic(topic)
-		commands := []meta.Command{meta.SetTopicConfigs{ID: t.ID, ExpectedVersion: t.ConfigVersion, Configs: map[string]string{"retention.ms": "1"}}}
+		commands := []meta.Command{meta.SetTopicConfigs{ID: t.ID, ExpectedVersion: t.ConfigVersion, Configs: map[string]string{"retention.bytes": "0"}}}
 		for _, m := range c.machines {
 			commands = append(commands, regression.SetPosition(m.id, 1), regression.Confirm(m.id, 1))
 		}
 		return c.appendLocked(commands...)
 	}, "restores metadata in which %s has a short retention", topic)
+}
+
+// LoseOffsets removes the replica of [Offsets] from a node that does not run. Its next start reports that once its other logs are open.
+func LoseOffsets(node int32) Action {
+	return action(func(c *cluster) bool {
+		return vfs.RemoveAll(c.disk(node), newHistory(Topic{Name: Offsets}).dir()) == nil
+	}, "removes the offsets from the disk of %d", node)
 }
 
 // markMetadata appends an entry with the effect of [regression.Mark].
