@@ -17,7 +17,7 @@ import tidemark
 from model import Change, Row, Timeline, require
 from options import Features
 from readers import EVERYTHING, Changelog, flight, plain
-from sources import JSON, WIDE, Capture
+from sources import JSON, WIDE, Capture, Debezium
 from table import UNTOUCHED, Table
 
 DECIMAL = pa.decimal128(12, 2)
@@ -139,6 +139,9 @@ def rebuild_partitions(t: Table) -> None:
 def rebuild_columns(t: Table) -> None:
     columns = dict(t.columns)
     del t.columns["secret"], t.columns["city"], t.columns["price"]
+    if isinstance(t.source, Debezium):  # an event that loses and gains columns at once would wait for a person
+        t.write()
+        t.source.wait()
     if isinstance(t.source, JSON):  # an ingestion follows a rename only once its records have
         t.columns["town"] = "text"
         t.write()

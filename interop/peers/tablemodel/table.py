@@ -319,8 +319,10 @@ class Table:
         states = [state for each in history if each.rule != "log" for state in each.states]
         # The rows that a log has when it gets a key replace each other in the changelog.
         logged: dict[int, Row] = next((each.states[-1] for each in reversed(history) if each.rule == "log"), {})
+        dropped = {name for name, kind in self.types.items() if kind is None}  # which the topic leaves out of earlier changes too
         for row in changelog.events:
-            is_known = logged.get(row["seq"]) == row or any(state.get(row["id"]) == row for state in states)
+            versions = [logged.get(row["seq"], {}), *(state.get(row["id"], {}) for state in states)]
+            is_known = any(row.items() <= version.items() and version.keys() - row.keys() <= dropped for version in versions)
             assert is_known, f"the changelog has {row}, which the table never had"
         self.counts["changelog events"] += len(changelog.events)
         changelog.events.clear()
