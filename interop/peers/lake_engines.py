@@ -14,7 +14,6 @@ import random
 import subprocess
 import sys
 import time
-import urllib.request
 import uuid
 import zipfile
 from collections.abc import Callable
@@ -532,24 +531,22 @@ def random_tables() -> None:
         check_all(name)
 
 
-def late_loads() -> float:
-    with urllib.request.urlopen(CATALOG.removesuffix("/iceberg") + "/metrics") as page:
-        (line,) = (line for line in page if line.startswith(b"tidemark_lake_late_loads_total"))
-    return float(line.split()[1])
-
-
 def own_writes() -> None:
-    """Each engine sees a row as soon as it is acknowledged, unless its load is counted as late."""
+    """Each engine sees a row as soon as it is acknowledged, and DuckDB the columns that it was written with."""
     create("fresh", pa.table({"id": [0]}), "--lake-freshness 1h")
     duck = attach()
     for rows, count in enumerate([
         lambda: open_catalog().load_table("default.fresh").scan().to_arrow().num_rows,
-        lambda: len(duck.sql('FROM lake."default".fresh').fetchall()),  # loads twice; once would be a snapshot behind
+        lambda: len(duck.sql('FROM lake."default".fresh').fetchall()),
         lambda: from_clickhouse("fresh").num_rows,
     ], start=2):
-        late = late_loads()
         put("fresh", pa.table({"id": [rows]}))
-        assert count() == rows or late_loads() > late
+        assert count() == rows
+    duck.execute("BEGIN")  # before the round, as is a statement whose own load causes that
+    shell("tidemark table alter fresh --widen 'id float64' --add 'n int64'")
+    put("fresh", pa.table({"id": [0.5], "n": [1]}))
+    found = duck.sql('FROM lake."default".fresh WHERE id IS NULL OR id < 1 ORDER BY id').fetchall()
+    assert found == [(0, None), (0.5, 1)], found
     action("sync_table", name="fresh")
     assert len(open_catalog(**{"snapshot-loading-mode": "refs"}).load_table("default.fresh").snapshots()) == 1
 

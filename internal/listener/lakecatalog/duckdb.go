@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -35,20 +36,29 @@ func forDuckDB(metadata []byte, t lakestate.Table, arrived time.Time) ([]byte, e
 	return json.Marshal(fields)
 }
 
-// backdate moves the later entries of the snapshot log back to a time, and keeps their order. DuckDB reads the snapshot that this log has
-// for the start of its statement, and so would never see the one that its own load has caused. The oldest entry stays, since the table
-// has nothing for earlier times.
+// backdate makes the metadata look as if its latest changes were made at a time. DuckDB reads a table as of the start of its statement,
+// and so would never see the round that its own load has caused. It takes the snapshot from the snapshot log, and an earlier schema if the
+// last update is later. Both must have one time, or it would read null for a column that the other lacks.
+// The oldest snapshot stays, since the table has nothing for earlier times.
 func backdate(fields map[string]json.RawMessage, ms int64) (err error) {
-	var log []struct {
+	type entry struct {
 		ID int64 `json:"snapshot-id"`
 		Ms int64 `json:"timestamp-ms"`
 	}
-	if err := json.Unmarshal(fields["snapshot-log"], &log); err != nil {
+	var log []entry
+	if err := json.Unmarshal(fields["snapshot-log"], &log); err != nil || len(log) == 0 {
 		return err
 	}
-	for i := 1; i < len(log); i++ {
-		log[i].Ms = max(min(log[i].Ms, ms), log[i-1].Ms+1)
+	var updatedMs int64
+	if err := json.Unmarshal(fields["last-updated-ms"], &updatedMs); err != nil {
+		return err
 	}
+	if later := slices.IndexFunc(log[1:], func(e entry) bool { return e.Ms > ms }); later >= 0 {
+		current := entry{ID: log[len(log)-1].ID, Ms: max(ms, log[later].Ms+1)}
+		log = append(log[:later+1], current)
+	}
+	updatedMs = max(min(updatedMs, ms), log[len(log)-1].Ms)
+	fields["last-updated-ms"] = strconv.AppendInt(nil, updatedMs, 10)
 	fields["snapshot-log"], err = json.Marshal(log)
 	return err
 }

@@ -34,7 +34,7 @@ func (c *committingTables) Find(name string) (lakestate.Table, error) {
 
 func (c *committingTables) Metadata(context.Context, lakestate.Table) ([]byte, error) {
 	c.reads++
-	return []byte(`{"snapshot-log":[{"snapshot-id":1,"timestamp-ms":5}],"snapshots":[{"snapshot-id":1},{"snapshot-id":9007199254740993}]}`), nil
+	return []byte(`{"last-updated-ms":5,"snapshot-log":[{"snapshot-id":1,"timestamp-ms":5}],"snapshots":[{"snapshot-id":1},{"snapshot-id":9007199254740993}]}`), nil
 }
 
 func (c *committingTables) options() Options {
@@ -79,7 +79,7 @@ func TestALoadIsNotAnsweredWithAPartOfAStatement(t *testing.T) {
 
 func TestSnapshotsRefsLeavesOutAllButTheCurrentSnapshot(t *testing.T) {
 	options := (&committingTables{}).options()
-	require.Contains(t, serve(options, nil, orders+"?snapshots=refs").Body.String(), `{"snapshot-log":[{"snapshot-id":1,"timestamp-ms":5}],"snapshots":[{"snapshot-id":9007199254740993}]}`)
+	require.Contains(t, serve(options, nil, orders+"?snapshots=refs").Body.String(), `{"last-updated-ms":5,"snapshot-log":[{"snapshot-id":1,"timestamp-ms":5}],"snapshots":[{"snapshot-id":9007199254740993}]}`)
 	require.Contains(t, serve(options, nil, orders+"?snapshots=all").Body.String(), `{"snapshot-id":1}`)
 	require.Equal(t, http.StatusBadRequest, serve(options, nil, orders+"?snapshots=some").Code)
 }
@@ -93,14 +93,16 @@ func TestOnlyDuckDBIsToldOfASnapshotThatStandsForTheExpiredOnes(t *testing.T) {
 }
 
 func TestDuckDBFindsTheSnapshotsOfTheLastSecondsBeforeItsStatement(t *testing.T) {
-	const metadata = `{"snapshots":[],"snapshot-log":[{"snapshot-id":2,"timestamp-ms":500},{"snapshot-id":3,"timestamp-ms":700},
+	const metadata = `{"last-updated-ms":21600,"snapshots":[],"snapshot-log":[{"snapshot-id":2,"timestamp-ms":500},{"snapshot-id":3,"timestamp-ms":700},
 		{"snapshot-id":4,"timestamp-ms":9000},{"snapshot-id":9007199254740993,"timestamp-ms":21500}]}`
+	// It returns the times of the snapshot log, and then that of the last update.
 	logOf := func(table lakestate.Table, arrived time.Time) (times []int64) {
 		text, err := forDuckDB([]byte(metadata), table, arrived)
 		require.NoError(t, err)
 		require.Contains(t, string(text), "9007199254740993")
 		var parsed struct {
-			Log []struct {
+			UpdatedMs int64 `json:"last-updated-ms"`
+			Log       []struct {
 				Ms int64 `json:"timestamp-ms"`
 			} `json:"snapshot-log"`
 		}
@@ -108,11 +110,12 @@ func TestDuckDBFindsTheSnapshotsOfTheLastSecondsBeforeItsStatement(t *testing.T)
 		for _, entry := range parsed.Log[1:] {
 			times = append(times, entry.Ms)
 		}
-		return times
+		return append(times, parsed.UpdatedMs)
 	}
-	require.Equal(t, []int64{500, 700, 1000, 1001}, logOf(lakestate.Table{}, time.UnixMilli(1000).Add(statementAge)))
-	require.Equal(t, []int64{500, 501, 502, 503}, logOf(lakestate.Table{}, time.UnixMilli(0).Add(statementAge)))
-	require.Equal(t, []int64{500, 700, 9000, 21500}, logOf(lakestate.Table{HasStaleReads: true}, time.UnixMilli(21000)))
+	require.Equal(t, []int64{500, 700, 1000, 1000}, logOf(lakestate.Table{}, time.UnixMilli(1000).Add(statementAge)))
+	require.Equal(t, []int64{500, 501, 501}, logOf(lakestate.Table{}, time.UnixMilli(0).Add(statementAge)))
+	require.Equal(t, []int64{500, 700, 9000, 21500, 21550}, logOf(lakestate.Table{}, time.UnixMilli(21550).Add(statementAge)))
+	require.Equal(t, []int64{500, 700, 9000, 21500, 21600}, logOf(lakestate.Table{HasStaleReads: true}, time.UnixMilli(21000)))
 }
 
 func TestALoadThatWaitsTooLongIsRefusedAndCounted(t *testing.T) {
