@@ -45,8 +45,16 @@ func unreclaimableBytes(pids []int) (total int64) {
 // The limit is only a file that the server reads, so the test measures what the kernel would have enforced.
 func TestTheServerAndDuckDBStayWithinOneLimitAndAWorkersDeathEndsOnlyItsStatement(t *testing.T) {
 	const limit = 2400 << 20 // enough for four workers
-	const limited = `mount -t tmpfs none /sys/fs/cgroup && echo "$0" >/sys/fs/cgroup/memory.max &&
-		mkdir /sys/fs/cgroup/memory && echo "$0" >/sys/fs/cgroup/memory/memory.limit_in_bytes && exec "$@"`
+	// The server looks in the folder of its own control group, of version 1 or 2.
+	const limited = `set -e
+		mount -t tmpfs none /sys/fs/cgroup
+		for group in $(cut -d: -f3 /proc/self/cgroup); do
+			v1=/sys/fs/cgroup/memory$group v2=/sys/fs/cgroup$group
+			mkdir -p "$v1" "$v2"
+			echo "$0" | tee "$v1/memory.limit_in_bytes" >"$v2/memory.max"
+			echo "hierarchical_memory_limit $0" >"$v1/memory.stat"
+		done
+		exec "$@"`
 	serve := []string{binary, "serve", "--data-dir", t.TempDir(), "--sql", "--sql-python", install.Path("venv", "bin", "python")}
 	process := launch(t, "unshare", append([]string{"--mount", "sh", "-c", limited, fmt.Sprint(limit)}, serve...)...)
 	await(t, 2*time.Minute, func() error {
