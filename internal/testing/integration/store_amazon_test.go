@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/embedded"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
@@ -92,8 +93,9 @@ func TestAmazon_TheLedgerAFailoverAPurgeAndARecoveryNeedOnlyTheManualsPolicy(t *
 		_, err = offline.RecoverMeta(ctx, dir, offline.RecoverOptions{Store: bucket.AmazonURL("prod"), NodeID: 1, Execute: true})
 		require.NoError(t, err)
 		config := node.Config{DataDir: dir, NodeID: 1, Store: bucket.AmazonURL("prod"), Kafka: []node.Listener{{Listen: nodetest.FreePort()}}}
-		config.Meta, err = embedded.Open(filepath.Join(dir, "metadata.db"), embedded.Options{}) // the node would open a real socket for backups
+		file, err := embedded.Open(filepath.Join(dir, "metadata.db"), embedded.Options{})
 		require.NoError(t, err)
+		config.Meta = struct{ meta.Backend }{file} // for a file, the node opens a real socket for backups, which stops the simulated clock
 		config.SQL.Disabled = true
 		config.Tables.Flight.Listen = nodetest.FreePort()
 		recovered, err := node.Open(ctx, config)
