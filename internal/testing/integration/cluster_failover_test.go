@@ -29,7 +29,7 @@ func TestCluster_AcknowledgedRecordsSurvivePowerCutsOn300KeyedPartitions(t *test
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // opening so many logs again takes minutes under the race detector
 	defer cancel()
 	c.ctx = ctx
-	c.create("t", map[string]string{"segment.bytes": "1048576"}, slices.Repeat([][]int32{allNodes, {2, 3, 1}, {3, 1, 2}}, partitions/3)...)
+	c.create("t", map[string]string{"segment.bytes": "1048576", "min.insync.replicas": "1"}, slices.Repeat([][]int32{allNodes, {2, 3, 1}, {3, 1, 2}}, partitions/3)...)
 	book := ledger.New("t")
 	load, err := ledger.StartLoad(book, ledger.LoadOptions{
 		Client: c.options(), Readers: 1, Group: "g", Keep: 2000, Buffered: partitions / 3,
