@@ -8,7 +8,7 @@
 #
 # It writes only to /data and /tmp. Both are volumes, so it also runs with --read-only.
 
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 # BuildKit sets these two. A default here would win over the real platform.
 ARG TARGETOS
 ARG TARGETARCH
@@ -20,8 +20,8 @@ COPY . .
 RUN GOOS=$TARGETOS GOARCH=$TARGETARCH make build VERSION=$VERSION && mkdir -p /empty
 
 # With Python and DuckDB, for whole SQL: docker build --target sql -t tidemark:sql .
-FROM python:3.13-slim AS sql
-RUN pip install --no-cache-dir --only-binary :all: duckdb==2.0.1 pyarrow==27.0.0 fsspec==2026.9.0
+FROM python:3.15-slim AS sql
+RUN pip install --no-cache-dir --only-binary :all: duckdb==2.0.1 pyarrow==27.0.0 fsspec==2027.1.0
 COPY --from=build /src/bin/tidemark /tidemark
 COPY --from=build --chown=65532:65532 /empty /data
 USER 65532:65532

@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 older=scripts/unlinted.txt
-golangci=2.12.2 ruff=0.17.8 mypy=2.5.0 typescript=5.9.3
+golangci=2.15.0 ruff=0.17.9 mypy=2.5.0 typescript=7.1.2
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-lint
 
 # sources EXTENSION: the project's files of that kind, in a clone or an unpacked archive.

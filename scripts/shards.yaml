@@ -299,6 +299,8 @@ shards:
 
   - name: kafka-clients
     about: stock clients, old and new, with groups, transactions and share groups, also on object topics
+    needs: [micromamba]
+    peers: [older]
     steps:
       - tests: [interop/clients, interop/share]
         except: [interop/clients/connect_test.go, interop/clients/typed_test.go]

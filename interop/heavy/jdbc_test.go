@@ -23,7 +23,7 @@ func TestFlightSQLThroughJDBCAndSuperset(t *testing.T) {
 	run(t, install.Python("flight_sql_jdbc.py", "write", s.FlightAddr()))
 	anyZone := "jdbc:arrow-flight-sql://" + s.FlightAddr() + "?useEncryption=false"
 	url := anyZone + "&jvm-time-zone=UTC"
-	jar := install.Path("flight-jdbc", "flight-sql-jdbc-driver-18.3.0.jar")
+	jar := install.Path("flight-jdbc", "flight-sql-jdbc-driver-19.0.0.jar")
 
 	t.Run("driver", func(t *testing.T) {
 		run(t, exec.Command("java", "--add-opens=java.base/java.nio=ALL-UNNAMED", "-Duser.timezone=UTC", "-XX:TieredStopAtLevel=1",

@@ -27,7 +27,7 @@ func startWithPostgres(t testing.TB, python string) (*server.Server, []string) {
 	})
 }
 
-func pgJDBC() string { return install.Path("pgjdbc", "postgresql-42.7.8.jar") }
+func pgJDBC() string { return install.Path("pgjdbc", "postgresql-42.7.15.jar") }
 
 func TestPostgreSQLsHeavierClientsQueryAndFindTheTables(t *testing.T) {
 	s, env := startWithPostgres(t, install.Path("venv", "bin", "python"))

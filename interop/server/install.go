@@ -44,7 +44,7 @@ func Installed() (Install, error) {
 func (in Install) check() error {
 	setup := filepath.Join(in.module, "setup.sh")
 	for _, peer := range []string{
-		"kafka", "java-clients", "venv", "venv-older", "kafkajs", "kafkajs-older", "older", "seaweedfs",
+		"kafka", "java-clients", "venv", "kafkajs", "kafkajs-older", "older", "seaweedfs",
 	} {
 		if _, err := os.Stat(filepath.Join(in.cache, peer+".stamp")); err != nil {
 			return fmt.Errorf("server: the peers are not installed, run %s: %w", setup, err)
@@ -106,7 +106,7 @@ func (in Install) Python(script string, args ...string) *exec.Cmd {
 	return in.python("venv", script, args)
 }
 
-// OlderPython is [Install.Python] with older clients.
+// OlderPython is [Install.Python] with older clients, which `setup.sh peers older` installs.
 func (in Install) OlderPython(script string, args ...string) *exec.Cmd {
 	return in.python("venv-older", script, args)
 }

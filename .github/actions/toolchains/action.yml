@@ -5,18 +5,18 @@ runs:
   steps:
     - uses: actions/setup-go@v5
       with:
-        go-version: 1.26.x
+        go-version: 1.27.x
         cache: false # the tests run as root, whose caches the action cannot save
     - uses: actions/setup-java@v4
       with:
         distribution: temurin
-        java-version: 17
+        java-version: 25
     - uses: actions/setup-python@v5
       with:
-        python-version: "3.11"
+        python-version-file: .python-version
     - uses: actions/setup-node@v4
       with:
-        node-version: 20
+        node-version: 26
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

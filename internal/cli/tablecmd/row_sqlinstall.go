@@ -19,7 +19,7 @@ Run it on each node, as the user of the server, which then finds it without a re
 		Example: "  tidemark sql install",
 		Args:    cli.Exactly(),
 	}
-	python := c.Flags().String("python", "python3", "the Python to make it from, version 3.11 or later")
+	python := c.Flags().String("python", "python3", "the Python to make it from, version 3.14 or later")
 	chosenDir := c.Flags().String("dir", "", "where to put it (default: tidemark/sql in $XDG_DATA_HOME or ~/.local/share)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		dir := *chosenDir

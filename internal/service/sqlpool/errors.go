@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/units"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool/sqlenv"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
 
@@ -31,7 +32,8 @@ func (e *StartError) Error() string {
 	if e.isChosen {
 		advice = fmt.Sprintf("Run `%s -m pip install --upgrade duckdb pyarrow fsspec`, or run `tidemark sql install` and leave out --sql-python", e.Python)
 	}
-	return fmt.Sprintf("SQL workers need Python 3.11 or later with DuckDB on the server, but %s %.300s. %s", e.Python, e.Reason, advice)
+	return fmt.Sprintf("SQL workers need Python 3.%d or later with DuckDB on the server, but %s %.300s. %s",
+		sqlenv.OldestMinorVersion, e.Python, e.Reason, advice)
 }
 
 func timeoutError(limit time.Duration) error {

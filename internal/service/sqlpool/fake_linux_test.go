@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 		self, err := os.Executable()
 		must(err)
 		fmt.Println("a greeting of the shell")
-		fmt.Println(cmp.Or(os.Getenv("FAKE_PROBE"), fmt.Sprintf(`{"executable": %q, "minor": 11}`, self)))
+		fmt.Println(cmp.Or(os.Getenv("FAKE_PROBE"), fmt.Sprintf(`{"executable": %q, "minor": 14}`, self)))
 	case "-I":
 		fakeWorker()
 	default:

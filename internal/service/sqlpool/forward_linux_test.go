@@ -36,7 +36,7 @@ func TestAPoolWithoutWorkersGetsTheRepliesOfAnother(t *testing.T) {
 }
 
 func TestAPoolIsAvailableAgainOnceAWorkerStarts(t *testing.T) {
-	t.Setenv("FAKE_PROBE", `{"minor": 11, "missing": ["duckdb"]}`)
+	t.Setenv("FAKE_PROBE", `{"minor": 14, "missing": ["duckdb"]}`)
 	f := newFixture(t, Options{Forward: func(context.Context, []byte, func([]byte) error) error { return ErrOff }})
 	f.Monitor(t.Context())
 	require.False(t, f.IsAvailable())

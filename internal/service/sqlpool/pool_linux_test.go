@@ -270,7 +270,7 @@ func TestAPythonThatIsKilledWhileItStartsIsNotCalledUnfit(t *testing.T) {
 	_, err := newFixture(t, Options{Python: dying}).try("alice", "pid")
 	require.ErrorIs(t, err, errKilledAtStart)
 
-	t.Setenv("FAKE_PROBE", `{"minor": 12, "executable": "`+dying+`"}`)
+	t.Setenv("FAKE_PROBE", `{"minor": 14, "executable": "`+dying+`"}`)
 	_, err = newFixture(t, Options{}).try("alice", "pid")
 	require.ErrorIs(t, err, errKilledAtStart)
 }
@@ -281,8 +281,8 @@ func TestAnUnfitPythonIsNamedWithThePipLineUntilItIsRepaired(t *testing.T) {
 
 	f := newFixture(t, Options{Workers: 1})
 	for answer, want := range map[string]string{
-		`{"minor": 9}`: "is Python 3.9", `{"minor": 12, "missing": ["duckdb"]}`: "lacks duckdb", "hello": "is not Python",
-		`{"minor": 12, "executable": "/absent"}`: "no such file", `{"minor": 12, "executable": "/bin/false"}`: "failed",
+		`{"minor": 9}`: "is Python 3.9", `{"minor": 14, "missing": ["duckdb"]}`: "lacks duckdb", "hello": "is not Python",
+		`{"minor": 14, "executable": "/absent"}`: "no such file", `{"minor": 14, "executable": "/bin/false"}`: "failed",
 	} {
 		t.Setenv("FAKE_PROBE", answer)
 		_, err := f.try("alice", "pid")

@@ -7,7 +7,7 @@ const { OTLPLogExporter } = require("@opentelemetry/exporter-logs-otlp-http");
 const { OTLPTraceExporter } = require("@opentelemetry/exporter-trace-otlp-http");
 const { resourceFromAttributes } = require("@opentelemetry/resources");
 const { BatchLogRecordProcessor, LoggerProvider } = require("@opentelemetry/sdk-logs");
-const { BasicTracerProvider, BatchSpanProcessor } = require("@opentelemetry/sdk-trace-base");
+const { TracerProvider, BatchSpanProcessor } = require("@opentelemetry/sdk-trace");
 const { Webhook } = require("standardwebhooks");
 const Stripe = require("stripe");
 
@@ -30,7 +30,7 @@ async function tinybird() {
 async function telemetry() {
   const resource = resourceFromAttributes({ "service.name": "js" });
   const to = (path) => ({ url: url + path, headers: { Authorization: `Bearer ${tokens.writer}` }, timeoutMillis: 120_000 });
-  const traces = new BasicTracerProvider({ resource, spanProcessors: [new BatchSpanProcessor(new OTLPTraceExporter(to("/v1/traces")))] });
+  const traces = new TracerProvider({ resource, spanProcessors: [new BatchSpanProcessor({ exporter: new OTLPTraceExporter(to("/v1/traces")) })] });
   traces.getTracer("shop").startSpan("GET", { kind: SpanKind.SERVER, attributes: { "http.route": "/js" }, startTime: [1769846400, 0] }).end([1769846400, 2e6]);
   const logs = new LoggerProvider({ resource, processors: [new BatchLogRecordProcessor({ exporter: new OTLPLogExporter(to("/v1/logs")) })] });
   logs.getLogger("shop").emit({ body: "failed", severityNumber: 17, timestamp: [1769846400, 0], attributes: { tries: 3, tags: ["a", "b"] } });

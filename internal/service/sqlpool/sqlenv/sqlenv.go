@@ -16,10 +16,10 @@ import (
 )
 
 // OldestMinorVersion is that of the oldest Python 3 in which a worker runs.
-const OldestMinorVersion = 11
+const OldestMinorVersion = 14
 
 // Requirements returns the packages of an environment, in the versions that the tests use.
-func Requirements() []string { return []string{"duckdb==2.0.1", "pyarrow==27.0.0", "fsspec==2026.9.0"} }
+func Requirements() []string { return []string{"duckdb==2.0.1", "pyarrow==27.0.0", "fsspec==2027.1.0"} }
 
 // markFile has the requirements of a complete environment. Only a directory with it is replaced.
 const markFile = "tidemark-requirements.txt"
