@@ -39,7 +39,7 @@ func (c *Client) ListTables(ctx context.Context, database string) ([]string, err
 // CreateTable creates a table, and its database if needed. Encoded columns get their plain type.
 func (c *Client) CreateTable(ctx context.Context, name string, schema *arrow.Schema, options protocol.Options) (*protocol.Table, error) {
 	return c.table(ctx, flightrpc.ActionCreateTable,
-		protocol.CreateTable{Named: protocol.Named{Name: name}, Schema: protocol.Schema{Schema: schema}, Options: options})
+		protocol.CreateTable{Name: name, Schema: protocol.Schema{Schema: schema}, Options: options})
 }
 
 // DescribeTable returns the options, schemas and buckets of a table or topic.
@@ -64,7 +64,7 @@ func (c *Client) DescribeTables(ctx context.Context, database string) (tables []
 
 // AlterTable changes a table's columns or options. No stored row is rewritten.
 func (c *Client) AlterTable(ctx context.Context, name string, change protocol.Alteration) (*protocol.Table, error) {
-	return c.table(ctx, flightrpc.ActionAlterTable, flightrpc.AlterTable{Named: protocol.Named{Name: name}, Alteration: change})
+	return c.table(ctx, flightrpc.ActionAlterTable, flightrpc.AlterTable{Name: name, Alteration: change})
 }
 
 func (c *Client) table(ctx context.Context, action string, body any) (*protocol.Table, error) {
@@ -98,7 +98,7 @@ func (c *Client) CheckRemoval(ctx context.Context, body protocol.CheckRemoval) (
 
 // DropPartition removes the partition with a [protocol.Placement.PartitionKey], and its rows.
 func (c *Client) DropPartition(ctx context.Context, name, key string) error {
-	_, err := c.action(ctx, flightrpc.ActionDropPartition, flightrpc.NamedPartition{Named: protocol.Named{Name: name}, Key: key}, nil)
+	_, err := c.action(ctx, flightrpc.ActionDropPartition, flightrpc.NamedPartition{Name: name, Key: key}, nil)
 	return err
 }
 
@@ -110,7 +110,7 @@ func (c *Client) DescribeBucket(ctx context.Context, bucket protocol.Bucket) (st
 
 // Trim deletes the rows of a bucket's log below an offset. The current rows of a primary-key table stay.
 func (c *Client) Trim(ctx context.Context, bucket protocol.Bucket, offset int64) (state protocol.BucketState, err error) {
-	err = c.bucketAction(ctx, bucket, flightrpc.ActionTrim, flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: bucket}, Offset: offset}, &state)
+	err = c.bucketAction(ctx, bucket, flightrpc.ActionTrim, flightrpc.Trim{Bucket: bucket, Offset: offset}, &state)
 	return state, err
 }
 
@@ -118,7 +118,7 @@ func (c *Client) Trim(ctx context.Context, bucket protocol.Bucket, offset int64)
 func (c *Client) OffsetForTime(ctx context.Context, bucket protocol.Bucket, at time.Time) (int64, error) {
 	var result flightrpc.Offset
 	err := c.bucketAction(ctx, bucket, flightrpc.ActionListOffsets, flightrpc.ListOffsets{
-		OnBucket: flightrpc.OnBucket{Bucket: bucket}, Spec: flightrpc.OffsetSpec{Kind: "timestamp", Timestamp: new(at.UnixMilli())},
+		Bucket: bucket, Spec: flightrpc.OffsetSpec{Kind: "timestamp", Timestamp: new(at.UnixMilli())},
 	}, &result)
 	return result.Offset, err
 }

@@ -18,7 +18,7 @@ func (c *Client) CheckRows(ctx context.Context, name string, schema *arrow.Schem
 	if err != nil {
 		return invalid(err.Error())
 	}
-	table := protocol.CreateTable{Named: protocol.Named{Name: name}, Schema: protocol.Schema{Schema: schema}, Options: options}
+	table := protocol.CreateTable{Name: name, Schema: protocol.Schema{Schema: schema}, Options: options}
 	_, err = c.anyNode(ctx, func(conn *flightrpc.Conn) error {
 		stream, err := conn.Put(ctx, flightrpc.CheckRows{Op: flightrpc.OpCheckRows, CreateTable: table}, rows.Schema())
 		if err != nil {

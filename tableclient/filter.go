@@ -17,7 +17,7 @@ import (
 // Of a primary-key table it counts the current rows.
 func (c *Client) Count(ctx context.Context, name, filter string) (int64, error) {
 	var counted protocol.Counted
-	body := flightrpc.CountRows{Named: protocol.Named{Name: name}, Selection: flightrpc.Selection{Filter: filter}}
+	body := flightrpc.CountRows{Name: name, Filter: filter}
 	_, err := c.action(ctx, flightrpc.ActionCountRows, body, &counted)
 	return counted.Rows, err
 }

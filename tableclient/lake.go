@@ -19,6 +19,6 @@ func (c *Client) DescribeLake(ctx context.Context, name string) (protocol.LakeSt
 }
 
 func (c *Client) lake(ctx context.Context, action, name string) (status protocol.LakeStatus, err error) {
-	_, err = c.action(ctx, action, flightrpc.OnLake{Named: protocol.Named{Name: name}}, &status)
+	_, err = c.action(ctx, action, flightrpc.OnLake{Name: name}, &status)
 	return status, err
 }

@@ -15,7 +15,7 @@ import (
 // createPartition returns the bucket of a target, and creates its partition unless it exists.
 func (w *Writer) createPartition(target routing.Target) (bucket protocol.Bucket, err error) {
 	err = retry(w.ctx, w.options.RetryTimeout, func() error {
-		body := flightrpc.NamedPartition{Named: protocol.Named{Name: w.table.Name}, Key: target.Partition}
+		body := flightrpc.NamedPartition{Name: w.table.Name, Key: target.Partition}
 		_, err := w.client.action(w.ctx, flightrpc.ActionCreatePartition, body, &bucket)
 		return err
 	})
@@ -85,7 +85,7 @@ func (w *Writer) currentBuckets(keys []string) ([]protocol.Placement, error) {
 // left to [Writer.createPartition].
 func (w *Writer) createPartitions(groups []routing.Group) {
 	var targets []routing.Target
-	body := flightrpc.NamedPartitions{Named: protocol.Named{Name: w.table.Name}}
+	body := flightrpc.NamedPartitions{Name: w.table.Name}
 	for _, g := range groups {
 		if w.buckets[g.Target] == nil {
 			targets, body.Keys = append(targets, g.Target), append(body.Keys, g.Partition)

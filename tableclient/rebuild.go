@@ -32,18 +32,18 @@ func (c *Client) CheckIngestionRebuild(ctx context.Context, request protocol.Reb
 
 // DescribeRebuild returns the state of a table's latest rebuild. The code is NotFound if there is none, or its old table is gone.
 func (c *Client) DescribeRebuild(ctx context.Context, name string) (*protocol.Rebuild, error) {
-	return actionResult[protocol.Rebuild](ctx, c, flightrpc.ActionDescribeRebuild, flightrpc.OnRebuild{Named: protocol.Named{Name: name}})
+	return actionResult[protocol.Rebuild](ctx, c, flightrpc.ActionDescribeRebuild, flightrpc.OnRebuild{Name: name})
 }
 
 // CancelRebuild ends a running rebuild, and leaves the table as it was.
 func (c *Client) CancelRebuild(ctx context.Context, name string) (*protocol.Rebuild, error) {
-	return actionResult[protocol.Rebuild](ctx, c, flightrpc.ActionCancelRebuild, flightrpc.OnRebuild{Named: protocol.Named{Name: name}})
+	return actionResult[protocol.Rebuild](ctx, c, flightrpc.ActionCancelRebuild, flightrpc.OnRebuild{Name: name})
 }
 
 // AwaitRebuild returns the state of a rebuild once it is done or has stopped, which is no error. It passes each state before that to
 // progress, unless that is nil. The rebuild goes on if ctx ends.
 func (c *Client) AwaitRebuild(ctx context.Context, r *protocol.Rebuild, progress func(*protocol.Rebuild)) (*protocol.Rebuild, error) {
-	body := flightrpc.OnRebuild{Named: protocol.Named{Name: r.Name}, TableID: r.TableID}
+	body := flightrpc.OnRebuild{Name: r.Name, TableID: r.TableID}
 	describe := func() (*protocol.Rebuild, error) {
 		return actionResult[protocol.Rebuild](ctx, c, flightrpc.ActionDescribeRebuild, body)
 	}
@@ -57,7 +57,7 @@ func (c *Client) AwaitRebuild(ctx context.Context, r *protocol.Rebuild, progress
 
 // RenameTable gives a table another name. Open readers and writers, and ingestions, stay with the table. ACLs stay with the name.
 func (c *Client) RenameTable(ctx context.Context, name, to string) (*protocol.Table, error) {
-	return c.table(ctx, flightrpc.ActionRenameTable, flightrpc.RenameTable{Named: protocol.Named{Name: name}, To: to})
+	return c.table(ctx, flightrpc.ActionRenameTable, flightrpc.RenameTable{Name: name, To: to})
 }
 
 // SwapTables is [Client.RenameTable] for two tables that exchange their names in one step. It must not be repeated blindly after an
@@ -67,7 +67,7 @@ func (c *Client) SwapTables(ctx context.Context, name, other string) error {
 	if err != nil {
 		return err
 	}
-	body := flightrpc.RenameTable{Named: protocol.Named{Name: name}, To: other, TableID: table.ID} // another node may get it again
+	body := flightrpc.RenameTable{Name: name, To: other, TableID: table.ID} // another node may get it again
 	_, err = c.action(ctx, flightrpc.ActionSwapTables, body, nil)
 	return err
 }

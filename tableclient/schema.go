@@ -16,7 +16,7 @@ import (
 // AddColumns gives a table with the option AddColumns the columns and struct fields that it lacks for rows of a schema.
 // A [Writer] does that by itself. It needs only the right to write.
 func (c *Client) AddColumns(ctx context.Context, name string, schema *arrow.Schema) (*protocol.Table, error) {
-	return c.table(ctx, flightrpc.ActionAddColumns, flightrpc.AddColumns{Named: protocol.Named{Name: name}, Schema: protocol.Schema{Schema: schema}})
+	return c.table(ctx, flightrpc.ActionAddColumns, flightrpc.AddColumns{Name: name, Schema: protocol.Schema{Schema: schema}})
 }
 
 // refreshSchema moves the writer to the table's newest schema, which it first extends for the input if the table allows that.

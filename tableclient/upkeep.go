@@ -18,7 +18,7 @@ type RepairOptions struct {
 // RepairTable examines the Iceberg copy and the primary-key snapshots of a table, rebuilds what other files, the log or the current
 // rows still have, and names the offsets that are gone. It may take up to a day.
 func (c *Client) RepairTable(ctx context.Context, name string, o RepairOptions) (repair protocol.Repair, err error) {
-	body := flightrpc.RepairTable{OnLake: flightrpc.OnLake{Named: protocol.Named{Name: name}}, Execute: o.Execute, Quick: o.Quick}
+	body := flightrpc.RepairTable{Name: name, Execute: o.Execute, Quick: o.Quick}
 	_, err = c.action(ctx, flightrpc.ActionRepairTable, body, &repair)
 	return repair, err
 }

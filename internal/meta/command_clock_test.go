@@ -24,12 +24,12 @@ func TestRewindingTheClockLeavesNoTimeInTheFuture(t *testing.T) {
 	}
 	own := func(id catalog.ObjectID, start int64) Command {
 		objects := []catalog.StreamObject{{Object: id, Size: 100, Start: start, End: start + 1}}
-		return CommitObjects{Node: 1, NodeEpoch: 1, Commit: catalog.Commit{Object: catalog.NoObject, StreamObjects: objects}}
+		return CommitObjects{Node: 1, NodeEpoch: 1, Object: catalog.NoObject, StreamObjects: objects}
 	}
 	apply(500, RegisterNode{Node: 1, ExpectedEpoch: -1}, CreateStreams{Node: 1, NodeEpoch: 1, Count: 1}, OpenStream{Node: 1, NodeEpoch: 1},
 		PrepareObjects{Node: 1, NodeEpoch: 1, Count: 1, TTLMs: 1000}, own(0, 0))
 	apply(aheadMs, PrepareObjects{Node: 1, NodeEpoch: 1, Count: 4, TTLMs: 1000}, own(1, 1),
-		CommitObjects{Node: 1, NodeEpoch: 1, Commit: catalog.Commit{Object: 2, Size: 100, Ranges: []catalog.Range{{Start: 2, End: 3}}}},
+		CommitObjects{Node: 1, NodeEpoch: 1, Object: 2, Size: 100, Ranges: []catalog.Range{{Start: 2, End: 3}}},
 		ReleasePrepared{Objects: []catalog.ObjectID{3}})
 	before := s
 

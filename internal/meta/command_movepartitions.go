@@ -155,7 +155,7 @@ func (t *transition) movePartition(from, to *Table, old Partition) Result {
 		b.Stream = fresh[n]
 		old.buckets = treeSet(old.buckets, n, b)
 		t.next.bucketOf = treeSet(t.next.bucketOf, b.Stream, oldID)
-		t.putStream(&streamRow{Stream: catalog.Stream{ID: b.Stream, Epoch: stream.Epoch, Node: -1, Start: stream.End, End: stream.End}})
+		t.putStream(&streamRow{ID: b.Stream, Epoch: stream.Epoch, Node: -1, Start: stream.End, End: stream.End})
 
 		t.copyBucketKeys(oldID, newID)
 		t.putKv(newID.WriterSnapshotKey()+inheritedSuffix, fmt.Append(nil, stream.End))

@@ -24,7 +24,7 @@ func beforeMove(t *testing.T) *State {
 		PutKv{a.WriterSnapshotKey(), []byte("writers")}, PutKv{a.WriterSnapshotKey() + "/0", []byte("piece")},
 	)
 	filled := transition{next: *s}
-	filled.putStream(&streamRow{Stream: catalog.Stream{ID: 0, Epoch: 0, Node: 1, Start: 3, End: 10}})
+	filled.putStream(&streamRow{ID: 0, Epoch: 0, Node: 1, Start: 3, End: 10})
 	return &filled.next
 }
 

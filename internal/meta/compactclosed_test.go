@@ -17,7 +17,7 @@ func TestAClosedStreamIsCompactedOnlyOnceAllNodesAcceptThat(t *testing.T) {
 			CreateStreams{Node: 1, NodeEpoch: 1, Count: 1},
 			OpenStream{Node: 1, NodeEpoch: 1},
 			PrepareObjects{Node: 1, NodeEpoch: 1, Count: 1, TTLMs: 1000},
-			CommitObjects{Node: 1, NodeEpoch: 1, Commit: catalog.Commit{Object: catalog.NoObject, StreamObjects: []catalog.StreamObject{{Size: 100, End: 1}}}},
+			CommitObjects{Node: 1, NodeEpoch: 1, Object: catalog.NoObject, StreamObjects: []catalog.StreamObject{{Size: 100, End: 1}}},
 			TrimStream{Node: 1, NodeEpoch: 1, Start: 1},
 			CloseStream{Node: 1, NodeEpoch: 1},
 		}})

@@ -10,7 +10,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/job/lake/lakepublish"
 	"github.com/tidemark-io/tidemark/internal/listener/lakecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func checkLakeCatalog(c Config) error {
@@ -61,7 +60,7 @@ func (n *listenerStage) serveLakeCatalog(ctx context.Context, tables lakecatalog
 	}
 	options.Exchange = n.httpGate.Exchange
 	options.Refresh = func(ctx context.Context, name string) error {
-		_, err := n.tableService.Lakes.RefreshLake(ctx, flightrpc.OnLake{Named: protocol.Named{Name: name}})
+		_, err := n.tableService.Lakes.RefreshLake(ctx, flightrpc.OnLake{Name: name})
 		return err
 	}
 	if c.Tables.LakeRole != "" {

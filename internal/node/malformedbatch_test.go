@@ -143,7 +143,7 @@ func TestAMalformedBatchFailsOnlyTheRebuildAndPurgeOfItsTable(t *testing.T) {
 			require.NoError(r, err)
 			_, err = r.tables.PurgeTable(r.ctx, "bad")
 			require.ErrorContains(r, err, "rewriting offsets 0 to 4095")
-			_, err = r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "bad"}, Reshape: protocol.Reshape{Buckets: 2}})
+			_, err = r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Name: "bad", Buckets: 2})
 			require.NoError(r, err)
 		}
 		require.Regexp(r, `rebuild default.bad: .*(malformed|internal error)`, r.problems())

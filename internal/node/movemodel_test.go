@@ -18,7 +18,6 @@ import (
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/moveapi"
 	"github.com/tidemark-io/tidemark/internal/node"
-	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -70,7 +69,7 @@ func TestAMovedTopicShowsWhatItDidOnDiskAndWhatAnObjectTopicDoes(t *testing.T) {
 				continue
 			}
 			t.Log("seed", seed)
-			c := node.Config{LogSettings: hosting.LogSettings{RetentionCheck: modelCheck, ProducerCheck: 24 * time.Hour}} // the disk would forget the backfill's producer
+			c := node.Config{RetentionCheck: modelCheck, ProducerCheck: 24 * time.Hour} // the disk would forget the backfill's producer
 			c.Cleaner.Backoff = modelCheck
 			c.Groups.OffsetsPartitions, c.Transactions.Partitions = 1, 1
 			n := startSimulated(t, memfs.New(), c)
@@ -82,7 +81,7 @@ func TestAMovedTopicShowsWhatItDidOnDiskAndWhatAnObjectTopicDoes(t *testing.T) {
 
 func TestMovedRecordsExpireWhenTheyWouldHaveOnDiskAndABackfillIsKept(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
-		u := startSimulated(t, memfs.New(), node.Config{LogSettings: hosting.LogSettings{RetentionCheck: modelCheck}}).user()
+		u := startSimulated(t, memfs.New(), node.Config{RetentionCheck: modelCheck}).user()
 		require.NoError(t, u.create("local", 1, "retention.ms=600000", "segment.ms=60000"))
 		require.NoError(t, u.create("tiered", 1, "retention.ms=600000", "remote.storage.enable=true", "local.retention.ms=1"))
 		require.NoError(t, u.create("backfill", 1, "retention.ms=-1"))

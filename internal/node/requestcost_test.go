@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/internal/listener/broker"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/service/cluster"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
@@ -83,9 +82,9 @@ type meteredCluster struct {
 func startMetered(t *testing.T, nodes int, defaultStorage string, partitions int32, settings ...string) *meteredCluster {
 	n := &meteredCluster{t: t, disk: &countedDisk{FS: memfs.New(), puts: requests{}}, partitions: partitions}
 	n.nodes = startSimulatedNodes(t, n.disk, node.Config{
-		TopicDefaults:  map[string]string{"tidemark.storage": defaultStorage},
-		ServerSettings: broker.ServerSettings{DefaultReplicationFactor: int16(nodes)},
-		Store:          storeName, Cluster: cluster.Config{Enabled: true, SharedStore: true},
+		TopicDefaults:            map[string]string{"tidemark.storage": defaultStorage},
+		DefaultReplicationFactor: int16(nodes),
+		Store:                    storeName, Cluster: cluster.Config{Enabled: true, SharedStore: true},
 	}, nodes)
 	n.u = n.nodes[0].user()
 	require.NoError(t, n.u.create("t", partitions, append(settings, objectStorage)...))

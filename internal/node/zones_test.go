@@ -230,8 +230,8 @@ func TestMeasuringALagCarriesNoLargeBatchBetweenZones(t *testing.T) {
 			<-time.After(age)
 			z.crossed.Store(0)
 			began := time.Now()
-			atRecord := &lag.Position{Partition: lag.Partition{Topic: "t"}, Committed: 0, End: 2}
-			atMarker := &lag.Position{Partition: lag.Partition{Topic: "t"}, Committed: 1, End: 2}
+			atRecord := &lag.Position{Topic: "t", Committed: 0, End: 2}
+			atMarker := &lag.Position{Topic: "t", Committed: 1, End: 2}
 			lag.Measure(z.u.ctx, []*lag.Position{atRecord, atMarker}, read)
 			require.EqualValues(t, 2, atRecord.Lag)
 			require.Zero(t, atMarker.Lag)

@@ -31,8 +31,7 @@ func (gcsAndAzure) Open(ctx context.Context, u *url.URL, transport http.RoundTri
 }
 
 func (gcsAndAzure) Answer(err error) (status int, code string) {
-	var azure *azcore.ResponseError
-	if errors.As(err, &azure) {
+	if azure, ok := errors.AsType[*azcore.ResponseError](err); ok {
 		return azure.StatusCode, azure.ErrorCode
 	}
 	var google *googleapi.Error

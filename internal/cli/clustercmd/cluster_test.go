@@ -98,9 +98,9 @@ func TestReplicasGoOnlyToRunningNodesThatAreNotDrained(t *testing.T) {
 
 func TestAClusterIsNotHealthyWhileAJobHasAProblem(t *testing.T) {
 	for want, list := range map[string]jobapi.List{
-		"healthy": {Jobs: []jobapi.Job{{Status: jobapi.Status{State: jobapi.Paused}}}},
+		"healthy": {Jobs: []jobapi.Job{{State: jobapi.Paused}}},
 		"1 job failing, 1 job in an unknown state": {
-			Jobs: []jobapi.Job{{Status: jobapi.Status{State: jobapi.Unknown}}, {Status: jobapi.Status{State: jobapi.Failing}}},
+			Jobs: []jobapi.Job{{State: jobapi.Unknown}, {State: jobapi.Failing}},
 		},
 		"2 jobs with problems that you may not describe": {HiddenProblems: 2},
 		"the list of jobs may be out of date":            {Stale: true},

@@ -28,7 +28,7 @@ var reasonsToLeaveOut = []struct{ patterns, why string }{
 
 func whyNot(name string) string {
 	for _, r := range reasonsToLeaveOut {
-		for _, pattern := range strings.Fields(r.patterns) {
+		for pattern := range strings.FieldsSeq(r.patterns) {
 			matches, _ := path.Match(pattern, name) // the patterns are valid
 			if matches {
 				return r.why

@@ -23,7 +23,7 @@ func TestWaitEndsOnceEveryNodeThatIsNotDrainedRuns(t *testing.T) {
 }
 
 func TestFailingMaintenanceIsNotCalledHealthyAndHoldsUpNoRestart(t *testing.T) {
-	compaction := jobapi.Job{Kind: "compaction", Name: "prices", Node: 1, Status: jobapi.Status{State: jobapi.Failing}}
+	compaction := jobapi.Job{Kind: "compaction", Name: "prices", Node: 1, State: jobapi.Failing}
 	for _, command := range []string{"", "wait"} {
 		out, err := run(t, nodes("active", "active"), command, compaction)
 		require.NoError(t, err)

@@ -17,7 +17,7 @@ import (
 )
 
 func options(t *testing.T, nodes ...string) Options {
-	return Options{Dir: filepath.Join(t.TempDir(), "prod"), Nodes: nodes, Certificates: Certificates{Now: time.Now(), Lifetime: time.Hour}}
+	return Options{Dir: filepath.Join(t.TempDir(), "prod"), Nodes: nodes, Now: time.Now(), Lifetime: time.Hour}
 }
 
 func initialize(t *testing.T, nodes ...string) Options {

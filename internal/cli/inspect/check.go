@@ -21,8 +21,7 @@ import (
 func DamagedCheckpoints(dir string, damage error) CheckResult {
 	result := NewSharedFile(dir)
 	for _, err := range each(damage) {
-		var newer *logdir.VersionError
-		if errors.As(err, &newer) {
+		if _, ok := errors.AsType[*logdir.VersionError](err); ok {
 			result.Problems = append(result.Problems, err.Error())
 		} else {
 			result.Repairs = append(result.Repairs, err.Error())

@@ -71,11 +71,8 @@ func partitionDirs(path string) ([]string, error) {
 			}
 			return nil, err
 		}
-		for _, f := range below {
-			if inspect.IsOfPartition(f) {
-				dirs = append(dirs, filepath.Join(path, e.Name()))
-				break
-			}
+		if slices.ContainsFunc(below, inspect.IsOfPartition) {
+			dirs = append(dirs, filepath.Join(path, e.Name()))
 		}
 	}
 	if len(dirs) == 0 && !offline.IsDataDir(path) {

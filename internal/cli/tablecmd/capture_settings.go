@@ -93,7 +93,7 @@ stopped ones are tried again. Another server, user, sslmode or authority needs t
 			return append([]string{}, patterns...)
 		}
 		body = protocol.AlterCapture{
-			Named: protocol.Named{Name: args[0]}, Add: *adds,
+			Name: args[0], Add: *adds,
 			From: given(changed("from"), &s.body.From), CopyRate: given(changed("copy-rate"), &s.body.CopyRate),
 			CA: given(changed("source-ca"), &s.body.CA), Password: given(changed("source-password-file"), &s.body.Password),
 			Tables: list("tables", s.body.Tables), ExcludeTables: list("exclude-tables", s.body.ExcludeTables),

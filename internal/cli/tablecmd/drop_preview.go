@@ -73,7 +73,7 @@ func previewDrops(ctx context.Context, c fclient.Call, partitions []string, ifEx
 
 // checkRemoval fails as an action would, and returns the other tables that it would drop.
 func checkRemoval(ctx context.Context, c fclient.Call, table *protocol.Table, action string) ([]string, error) {
-	removal, err := c.Client.CheckRemoval(ctx, protocol.CheckRemoval{Named: protocol.Named{Name: table.Name}, Action: action})
+	removal, err := c.Client.CheckRemoval(ctx, protocol.CheckRemoval{Name: table.Name, Action: action})
 	return removal.Tables, err
 }
 

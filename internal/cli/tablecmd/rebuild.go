@@ -137,7 +137,7 @@ func (r *RebuildFlags) Request(c *cobra.Command, name string, shape protocol.Res
 	shape.Rename = r.rename
 	shape.Keep = r.keep
 	shape.Types.Schema, err = parseColumns(c, "type", strings.Join(columns, ","))
-	return protocol.RebuildTable{Named: protocol.Named{Name: name}, Reshape: shape, KeepOldMs: max(r.keepOld.Milliseconds(), 1)}, err
+	return protocol.RebuildTable{Name: name, Reshape: shape, KeepOldMs: max(r.keepOld.Milliseconds(), 1)}, err
 }
 
 // RebuildCall is one run of a command that rebuilds a table.

@@ -63,7 +63,7 @@ _key, _timestamp, _partition, _offset and _headers. kafka.TOPIC@typed has the co
 		Args: cli.Exactly("TABLE"),
 	}
 	server, flags := fclient.AddFlags(c), c.Flags()
-	r := &reading{Command: c, output: addOutputFlags(c), selection: selection{buckets: fclient.AddBucketFlags(c)}}
+	r := &reading{Command: c, output: addOutputFlags(c), buckets: fclient.AddBucketFlags(c)}
 	from := flags.String("from", "start", "begin at this `PLACE`")
 	until := flags.String("until", "end", "stop before this `PLACE`")
 	flags.StringSliceVarP(&r.options.Columns, "columns", "c", nil, "only these columns, in this order")

@@ -131,7 +131,7 @@ func TestOnlyManySmallFilesAreWorthRewritingALargeOneThatAnUpdateLinksToThem(t *
 
 func TestLargeFilesAreNeverMergedAgain(t *testing.T) {
 	count := func(size uint64) int {
-		_, count := mergeableRun(slices.Repeat([]bottomFile{{fileRange: fileRange{bytes: size}}}, 100))
+		_, count := mergeableRun(slices.Repeat([]bottomFile{{bytes: size}}, 100))
 		return count
 	}
 	require.Zero(t, count(smallFileBytes))

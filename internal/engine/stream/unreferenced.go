@@ -13,8 +13,8 @@ import (
 func (e *Engine) Unreferenced(ctx context.Context) (keys []string, err error) {
 	o := e.options
 	c := checker{
-		CheckOptions: CheckOptions{Catalog: o.Catalog, Data: Retrying(o.Data), Namespace: o.Namespace},
-		yield:        func(Finding, error) bool { return true },
+		Catalog: o.Catalog, Data: Retrying(o.Data), Namespace: o.Namespace,
+		yield: func(Finding, error) bool { return true },
 	}
 	// The view is older than the listing. An id that it has assigned, and does not use or reserve, is never used again.
 	v, known, err := c.knownObjects(ctx)

@@ -11,7 +11,6 @@ import (
 	"github.com/bufbuild/protocompile/ast"
 	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/reporter"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
@@ -171,7 +170,7 @@ func acceptMapEntries(messages []*descriptorpb.DescriptorProto) (found bool) {
 		})
 		if i >= 0 {
 			m.Options.UninterpretedOption = slices.Delete(m.Options.UninterpretedOption, i, i+1)
-			m.Options.MapEntry = proto.Bool(true)
+			m.Options.MapEntry = new(true)
 			found = true
 		}
 		if acceptMapEntries(m.NestedType) {

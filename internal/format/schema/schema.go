@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/twmb/avro"
 	"google.golang.org/protobuf/reflect/protoreflect"

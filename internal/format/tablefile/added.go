@@ -44,7 +44,7 @@ func folderColumns(p Path, style arrowtext.Style) (added []addedColumn) {
 			t = arrow.BinaryTypes.String
 		}
 		added = slices.Insert(added, 0, addedColumn{
-			Field:  arrow.Field{Name: unescapeFolder(name), Type: t, Nullable: true},
+			Name: unescapeFolder(name), Type: t, Nullable: true,
 			origin: "a folder's name", optional: i < len(folders)-p.Depth, value: func(int64) arrowtext.Value { return v },
 		})
 	}

@@ -108,7 +108,7 @@ func (s *csvScanner) splitUnquoted() (int, error) {
 
 // skipTo discards the lines before the given one, whatever quotes they hold.
 func (s *csvScanner) skipTo(line int64) (err error) {
-	lines := csvScanner{textBuffer: s.textBuffer, dialect: dialect{delimiter: s.delimiter, noQuotes: true}}
+	lines := csvScanner{textBuffer: s.textBuffer, delimiter: s.delimiter, noQuotes: true}
 	for s.line < line && err == nil {
 		_, _, err = lines.record()
 	}

@@ -261,7 +261,7 @@ func TestTheCenturyOfATwoDigitYearIsNamedOrGiven(t *testing.T) {
 
 func TestAQuotationMarkThatIsNeverClosedHoldsBackNoRowsOfTSV(t *testing.T) {
 	rows := strings.Repeat("2\t"+strings.Repeat("x", 4000)+"\n", MaxRowBytes/4000)
-	s := csvScanner{textBuffer: &textBuffer{r: strings.NewReader("1\t\"open\n" + rows), line: 1}, dialect: dialect{delimiter: '\t'}, width: 2, skipStray: true}
+	s := csvScanner{textBuffer: &textBuffer{r: strings.NewReader("1\t\"open\n" + rows), line: 1}, delimiter: '\t', width: 2, skipStray: true}
 	fields, _, err := s.record()
 	require.NoError(t, err)
 	require.Equal(t, []field{{text: "1"}, {text: `"open`}}, fields)
@@ -375,7 +375,7 @@ func FuzzRecordsDoNotDependOnReadSizes(f *testing.F) {
 	f.Add("\"a\"b\t\"c\n", byte('\t'))
 	f.Fuzz(func(t *testing.T, data string, delimiter byte) {
 		scan := func(r io.Reader) (all []any) {
-			s := csvScanner{textBuffer: &textBuffer{r: r, line: 1}, dialect: dialect{delimiter: delimiter}}
+			s := csvScanner{textBuffer: &textBuffer{r: r, line: 1}, delimiter: delimiter}
 			for {
 				fields, line, err := s.record()
 				all = append(all, append([]field{}, fields...), line)

@@ -67,7 +67,7 @@ func takeSample(in *input, opts Options, delimiter byte) (s sample) {
 	if hint := separatorHint.FindStringSubmatch(text.data); hint != nil {
 		s.delimiter, from = cmp.Or(opts.Delimiter, hint[1][0]), max(from, 2)
 	}
-	scanner := csvScanner{textBuffer: text, dialect: dialect{delimiter: s.delimiter, noQuotes: opts.NoQuotes, padded: s.delimiter != ' ', escapes: opts.Escapes}}
+	scanner := csvScanner{textBuffer: text, delimiter: s.delimiter, noQuotes: opts.NoQuotes, padded: s.delimiter != ' ', escapes: opts.Escapes}
 	s.err = scanner.skipTo(from)
 	widths := map[int]int{}
 	for size := 0; s.err == nil && len(s.records) < sampleRecords && size < sampleBytes; {
@@ -231,7 +231,7 @@ func detectLayout(in *input, opts Options) (*layout, error) {
 
 func (s sample) layout(in *input, header int, opts Options) (*layout, error) {
 	r := s.records[header]
-	l := &layout{dialect: dialect{delimiter: s.delimiter, noQuotes: opts.NoQuotes, escapes: opts.Escapes}, header: r.texts(), dataLine: r.next}
+	l := &layout{delimiter: s.delimiter, noQuotes: opts.NoQuotes, escapes: opts.Escapes, header: r.texts(), dataLine: r.next}
 	l.quotedHeader = slices.ContainsFunc(r.fields, func(f field) bool { return f.quoted })
 	l.allQuoted = !slices.ContainsFunc(s.records[header:], func(r sampled) bool {
 		return slices.ContainsFunc(r.fields, func(f field) bool { return !f.quoted })

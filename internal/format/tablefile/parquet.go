@@ -125,7 +125,7 @@ func rangeIndexes(description string, rows int64) (added []addedColumn) {
 			continue
 		}
 		added = append(added, addedColumn{
-			Field: arrow.Field{Name: index.Name, Type: arrow.PrimitiveTypes.Int64, Nullable: true}, origin: "the pandas index", optional: true,
+			Name: index.Name, Type: arrow.PrimitiveTypes.Int64, Nullable: true, origin: "the pandas index", optional: true,
 			value: func(row int64) arrowtext.Value {
 				return arrowtext.Value{Text: strconv.FormatInt(index.Start+row*index.Step, 10), Kind: arrowtext.JSON}
 			},

@@ -83,7 +83,7 @@ func (f *textFile) rows(final bool) (rowSource, error) {
 func (f *textFile) addColumns(all []string) {
 	declared := names(f.opts.Declared)
 	for _, name := range all[len(f.columns):] {
-		c := &column{Field: arrow.Field{Name: name, Nullable: true}, evidence: &evidence{}}
+		c := &column{Name: name, Nullable: true, evidence: &evidence{}}
 		c.filler = f.layout != nil && f.layout.header[len(f.columns)] == ""
 		if at := locate(name, declared); at >= 0 && (!f.opts.Grow || !canGrow(f.opts.Declared[at].Type)) {
 			c.Type, c.profile.Declared, c.filler = f.opts.Declared[at].Type, true, false

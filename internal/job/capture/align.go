@@ -134,7 +134,7 @@ func (al *aligner) alignTable(ctx context.Context, t *table, next *shape) (*tabl
 // createTable starts the first copy. That needs no sweep, since the table has no other rows than those of the stream.
 func (al *aligner) createTable(ctx context.Context, t *table, next *shape) (*tablecatalog.Table, error) {
 	options := protocol.Options{Buckets: al.def.Buckets, Lake: al.def.Lake, PrimaryKey: namesOf(next.key()), BucketKey: next.bucketKey()}
-	body := protocol.CreateTable{Named: protocol.Named{Name: t.Name}, Schema: schemaOf(next.fields(al.def.SoftDeletes)), Options: options}
+	body := protocol.CreateTable{Name: t.Name, Schema: schemaOf(next.fields(al.def.SoftDeletes)), Options: options}
 	if _, err := al.o.Tables.DDL.CreateTable(ctx, body); err != nil {
 		return nil, err
 	}
@@ -220,7 +220,7 @@ func (al *aligner) alterColumns(ctx context.Context, stored *tablecatalog.Table,
 	if len(a.Drop)+len(a.Rename) == 0 && a.Widen.Schema == nil && a.Add.Schema == nil {
 		return stored, nil
 	}
-	if _, err := al.o.Tables.DDL.AlterTable(ctx, flightrpc.AlterTable{Named: protocol.Named{Name: stored.Name}, Alteration: a}); err != nil {
+	if _, err := al.o.Tables.DDL.AlterTable(ctx, flightrpc.AlterTable{Name: stored.Name, Alteration: a}); err != nil {
 		return nil, err
 	}
 	return al.o.Catalog.ByID(stored.ID)

@@ -11,7 +11,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgvalue"
 	"github.com/tidemark-io/tidemark/internal/job/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // The tests against a real PostgreSQL are in interop/capture.
@@ -19,7 +18,7 @@ import (
 // orders returns the shape of a table with the columns id, note and body, after some changes.
 func orders(changes ...func(*pgsource.Table)) *shape {
 	t := &pgsource.Table{
-		Relation: pgsource.Relation{OID: 1, Schema: "public", Name: "orders"}, File: 1, Membership: 1, Key: []int16{1}, Texts: []uint32{5},
+		OID: 1, Schema: "public", Name: "orders", File: 1, Membership: 1, Key: []int16{1}, Texts: []uint32{5},
 		Columns: []pgsource.Column{{Number: 1, Name: "id", Type: pgvalue.Type{Kind: pgvalue.Int32}}, {Number: 2, Name: "note"}, {Number: 3, Name: "body"}},
 	}
 	for _, change := range changes {
@@ -123,7 +122,7 @@ func TestAStoredChangeOfAnotherTransactionShowsARestore(t *testing.T) {
 }
 
 func TestPatternsMatchWholeNames(t *testing.T) {
-	s, err := newSelection(&definition{CaptureSpec: protocol.CaptureSpec{Tables: []string{"order*", "sales.a+"}, ExcludeTables: []string{"*.*_old"}}})
+	s, err := newSelection(&definition{Tables: []string{"order*", "sales.a+"}, ExcludeTables: []string{"*.*_old"}})
 	require.NoError(t, err)
 	for name, want := range map[string]bool{
 		"public.orders": true, "sales.a+": true, "sales.orders": false, "public.reorder": false, "sales.aa": false, "public.orders_old": false,
@@ -131,13 +130,13 @@ func TestPatternsMatchWholeNames(t *testing.T) {
 		schema, table, _ := strings.Cut(name, ".")
 		require.Equal(t, want, s.selects(pgsource.Relation{Schema: schema, Name: table}), name)
 	}
-	_, err = newSelection(&definition{CaptureSpec: protocol.CaptureSpec{Tables: []string{"*"}, Exclude: []string{"email"}}})
+	_, err = newSelection(&definition{Tables: []string{"*"}, Exclude: []string{"email"}})
 	require.ErrorContains(t, err, "names no table")
 }
 
 func TestTablesThatWouldShareANameGetTheirOwn(t *testing.T) {
-	first := &pgsource.Table{Relation: pgsource.Relation{OID: 1, Schema: "a", Name: "b"}}
-	second := &pgsource.Table{Relation: pgsource.Relation{OID: 2, Schema: "public", Name: "a_b"}}
+	first := &pgsource.Table{OID: 1, Schema: "a", Name: "b"}
+	second := &pgsource.Table{OID: 2, Schema: "public", Name: "a_b"}
 	require.Equal(t, map[string]*pgsource.Table{"shop.a_b": first, "shop.a_b_2": second}, nameTables("shop", []*pgsource.Table{first, second}))
 }
 

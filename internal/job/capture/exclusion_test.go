@@ -23,9 +23,9 @@ func TestAnExclusionWithoutASchemaCoversAllOnlyInNewCaptures(t *testing.T) {
 
 func TestAPartitionThatWasDetachedUnseenStaysOutWithItsTable(t *testing.T) {
 	table := func(oid uint32, name string) pgsource.Listed {
-		return pgsource.Listed{Relation: pgsource.Relation{OID: oid, Schema: "public", Name: name}, ColumnNames: []string{"id", "token"}}
+		return pgsource.Listed{OID: oid, Schema: "public", Name: name, ColumnNames: []string{"id", "token"}}
 	}
-	s, err := newSelection(&definition{CaptureSpec: protocol.CaptureSpec{Tables: []string{"*"}, ExcludeTables: []string{"keys"}}})
+	s, err := newSelection(&definition{Tables: []string{"*"}, ExcludeTables: []string{"keys"}})
 	require.NoError(t, err)
 	_, excluded := s.chooseFirst(pgsource.NewListing([]pgsource.Listed{table(1, "keys")}))
 	later := pgsource.NewListing([]pgsource.Listed{table(1, "keys"), table(2, "january")})
@@ -36,10 +36,10 @@ func TestAPartitionThatWasDetachedUnseenStaysOutWithItsTable(t *testing.T) {
 func TestANewCopyOfAnExcludedTableStaysOutUntilItIsNamed(t *testing.T) {
 	var tables []pgsource.Listed
 	create := func(name string, columns ...string) *pgsource.Listing {
-		tables = append(tables, pgsource.Listed{Relation: pgsource.Relation{OID: uint32(len(tables) + 1), Schema: "public", Name: name}, ColumnNames: columns})
+		tables = append(tables, pgsource.Listed{OID: uint32(len(tables) + 1), Schema: "public", Name: name, ColumnNames: columns})
 		return pgsource.NewListing(tables)
 	}
-	d := &definition{CaptureSpec: protocol.CaptureSpec{Tables: []string{"*"}, ExcludeTables: []string{"keys"}}}
+	d := &definition{Tables: []string{"*"}, ExcludeTables: []string{"keys"}}
 	s, err := newSelection(d)
 	require.NoError(t, err)
 	create("keys", "id", "token")

@@ -20,7 +20,7 @@ import (
 const unsent = "(unsent)"
 
 func unconnected() *session {
-	def := &definition{CaptureSpec: protocol.CaptureSpec{Name: "shop"}}
+	def := &definition{Name: "shop"}
 	return newSession(&worker{service: &Service{}, def: def, log: slog.New(slog.DiscardHandler)}, selection{})
 }
 

@@ -7,11 +7,10 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/job/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func TestPlannedShapesAreSavedOnlyWithMatchesAndWithinTheirLimit(t *testing.T) {
-	excluding, err := newSelection(&definition{CaptureSpec: protocol.CaptureSpec{Tables: []string{"*"}, Exclude: []string{"orders.note"}}})
+	excluding, err := newSelection(&definition{Tables: []string{"*"}, Exclude: []string{"orders.note"}})
 	require.NoError(t, err)
 	plan := func(chosen selection, tables uint32) (plannedShapes, bool) {
 		planned := plannedShapes{}

@@ -30,7 +30,7 @@ func TestEachUnusableServerIsRefusedWithItsReason(t *testing.T) {
 func TestTheChunksOfAHypertableAreNeitherChosenNorAltered(t *testing.T) {
 	hypertable := pgsource.Relation{OID: 1, Schema: "public", Name: "m"}
 	chunk := pgsource.Relation{OID: 2, Schema: "_timescaledb_internal", Name: "_hyper_1_1_chunk"}
-	all, err := newSelection(&definition{CaptureSpec: protocol.CaptureSpec{Tables: []string{"*.*"}}})
+	all, err := newSelection(&definition{Tables: []string{"*.*"}})
 	require.NoError(t, err)
 	listing := pgsource.NewListing([]pgsource.Listed{{Relation: hypertable}, {Relation: chunk, Parents: []uint32{1}}})
 	first, _ := all.chooseFirst(listing)
@@ -89,7 +89,7 @@ func TestAnAdministratorGetsTheSQLThatTheUserMayNotRun(t *testing.T) {
 		}},
 	} {
 		var plan protocol.CapturePlan
-		d := &definition{CaptureSpec: protocol.CaptureSpec{Publication: "p"}, OwnsPublication: c.ownsPublication}
+		d := &definition{Publication: "p", OwnsPublication: c.ownsPublication}
 		source := orders(func(t *pgsource.Table) { t.IsOwned = c.ownsTable }).Source
 		planPublication(&plan, d, c.publication, []*pgsource.Table{source}, c.mayCreate)
 		var theirs []string

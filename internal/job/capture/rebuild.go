@@ -46,7 +46,7 @@ func (al *aligner) abandonRebuild(ctx context.Context, stored *tablecatalog.Tabl
 }
 
 func (al *aligner) startRebuild(ctx context.Context, name string, reshape protocol.Reshape) error {
-	body := protocol.RebuildTable{Named: protocol.Named{Name: name}, Reshape: reshape}
+	body := protocol.RebuildTable{Name: name, Reshape: reshape}
 	_, err := al.o.Rebuilds.StartRefill(ctx, body, &rebuild.Refill{By: rebuild.Capture, Job: al.def.Name})
 	if err == nil {
 		al.log.Info("a captured table is rebuilt for its source's new shape", "table", name)

@@ -13,7 +13,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/capture/pgsource"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // rereadInterval is that of reading a catalog whose digest is the same, for the rights of roles and the estimates.
@@ -238,7 +237,7 @@ func (w *catalogWatcher) followRenames(ctx context.Context, named map[string]*pg
 				return err
 			}
 			own := context.WithValue(ctx, ownRename{}, true)
-			_, err := w.o.Tables.DDL.RenameTable(own, flightrpc.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(stored.ID)})
+			_, err := w.o.Tables.DDL.RenameTable(own, flightrpc.RenameTable{Name: t.Name, To: to, TableID: uint64(stored.ID)})
 			if isRefusal(err) {
 				continue
 			}

@@ -11,11 +11,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
-	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/service/registry/registrytest"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 type emptyRegistry struct{ schema.Source }
@@ -39,12 +37,12 @@ func TestARecordWaitsForItsSchemaOnlyWhileAMirrorMayCopyIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			log := registrytest.Log(t, meta.NewestLevel)
-			mirror := mirrorstate.Mirror{Record: mirrorstate.Record{Name: "m"}, Spec: mirrorapi.Spec{Registry: c.registry}}
+			mirror := mirrorstate.Mirror{Name: "m", Spec: mirrorapi.Spec{Registry: c.registry}}
 			require.NoError(t, mirror.Save(t.Context(), log))
-			topic := mirrorstate.Topic{Record: mirrorstate.Record{Name: "t"}, Mirror: "m", State: c.state}
+			topic := mirrorstate.Topic{Name: "t", Mirror: "m", State: c.state}
 			require.NoError(t, topic.Save(t.Context(), log))
-			d := &definition{IngestionSpec: protocol.IngestionSpec{Topic: "t"}, AbsentSchemas: c.absent}
-			w := New(Options{Env: tablejob.Env{Meta: log}, Schemas: emptyRegistry{}}).Host.newWorker(d, supervisor.NewJob(supervisor.Options{}))
+			d := &definition{Topic: "t", AbsentSchemas: c.absent}
+			w := New(Options{Meta: log, Schemas: emptyRegistry{}}).Host.newWorker(d, supervisor.NewJob(supervisor.Options{}))
 
 			changes, err := convert.New(d.IngestionSpec, w.schemas(), 1<<20).Decode(t.Context(), []convert.Record{{Value: []byte{0, 0, 0, 0, 7, 2}}}, nil)
 			if c.waits {

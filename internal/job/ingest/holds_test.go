@@ -14,13 +14,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/registry/registrytest"
 	"github.com/tidemark-io/tidemark/internal/service/security"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func TestAnIngestionHoldsTheNewRecordsAtTheOffsetsOfLostOnes(t *testing.T) {
 	log := registrytest.Log(t, meta.NewestLevel)
 	positions := NewPositions(log, nil)
-	d := &definition{IngestionSpec: protocol.IngestionSpec{Name: "i"}, Source: 1, TopicID: meta.TopicID{1}}
+	d := &definition{Name: "i", Source: 1, TopicID: meta.TopicID{1}}
 	heldAfter := func(commands ...meta.Command) int64 {
 		require.NoError(t, log.DoAll(t.Context(), commands...))
 		return maps.Collect(positions.In(d.TopicID, 0))["i"]
@@ -57,7 +56,7 @@ func TestAPatternHoldsATopicUntilItHasAMemberForIt(t *testing.T) {
 	held := func(topic byte) map[string]int64 {
 		return maps.Collect(NewPositions(log, creator).In(meta.TopicID{topic}, 0))
 	}
-	pattern := &definition{IngestionSpec: protocol.IngestionSpec{Name: "p", Topics: "t.*", Table: "t_rows"}, Source: 1}
+	pattern := &definition{Name: "p", Topics: "t.*", Table: "t_rows", Source: 1}
 	changelog := map[string]string{topicconfig.StorageName: string(topicconfig.StorageChangelog)}
 	require.NoError(t, log.DoAll(t.Context(), jobrecord.Put(pattern.key(), pattern),
 		meta.CreateTopic{ID: meta.TopicID{1}, Name: "t1", Partitions: 1},
@@ -71,7 +70,7 @@ func TestAPatternHoldsATopicUntilItHasAMemberForIt(t *testing.T) {
 	require.Empty(t, held(1), "without the right to read")
 	creator.isRevoked = false
 
-	member := &definition{IngestionSpec: protocol.IngestionSpec{Name: "p:t1"}, Source: 2, TopicID: meta.TopicID{1}, Parent: &parent{Name: "p", Source: 1}}
+	member := &definition{Name: "p:t1", Source: 2, TopicID: meta.TopicID{1}, Parent: &parent{Name: "p", Source: 1}}
 	saved := progress{Positions: []position{{Next: 5}}}
 	require.NoError(t, log.DoAll(t.Context(), jobrecord.Put(member.key(), member), jobrecord.Put(member.progressKey(), saved)))
 	require.Equal(t, map[string]int64{"p:t1": 5}, held(1))

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/job/jobs"
-	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
@@ -20,7 +19,7 @@ import (
 
 func TestOnlyTheIngestionsThatAChangeTouchesAreAssignedAgain(t *testing.T) {
 	log := registrytest.Log(t, meta.NewestLevel)
-	s := New(Options{Env: tablejob.Env{Meta: log}})
+	s := New(Options{Meta: log})
 	earlier := log.View()
 	changed := func(commands ...meta.Command) map[string]jobs.Assignment {
 		for _, c := range commands {
@@ -33,7 +32,7 @@ func TestOnlyTheIngestionsThatAChangeTouchesAreAssignedAgain(t *testing.T) {
 		return assigned
 	}
 	define := func(name string, table meta.TableID) meta.Command {
-		d := &definition{IngestionSpec: protocol.IngestionSpec{Name: name, Table: "db." + name}, TableID: table}
+		d := &definition{Name: name, Table: "db." + name, TableID: table}
 		return jobrecord.Put(d.key(), d)
 	}
 	require.Len(t, changed(define("a", 0), define("b", 0)), 2)
@@ -54,8 +53,8 @@ func TestOnlyTheIngestionsThatAChangeTouchesAreAssignedAgain(t *testing.T) {
 func TestUnsavedProgressStaysVisibleWhileAWorkerIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := registrytest.Log(t, meta.NewestLevel)
-		s := New(Options{Env: tablejob.Env{Meta: log}})
-		d := &definition{IngestionSpec: protocol.IngestionSpec{Name: "i"}, Source: 1, Paused: true}
+		s := New(Options{Meta: log})
+		d := &definition{Name: "i", Source: 1, Paused: true}
 		_, err := log.Do(t.Context(), jobrecord.Put(d.progressKey(), progress{}))
 		require.NoError(t, err)
 		var w *worker
@@ -90,8 +89,8 @@ func TestUnsavedProgressStaysVisibleWhileAWorkerIsReplaced(t *testing.T) {
 
 func TestAFailureThatNeedsAPersonOutlastsItsWorker(t *testing.T) {
 	log := registrytest.Log(t, meta.NewestLevel)
-	s := New(Options{Env: tablejob.Env{Meta: log}})
-	d := &definition{IngestionSpec: protocol.IngestionSpec{Name: "i"}, Source: 1}
+	s := New(Options{Meta: log})
+	d := &definition{Name: "i", Source: 1}
 	d.Version = 7
 	saved := progress{Positions: []position{{Next: 5}}, Failure: "no leader", Failed: d.Version, NeedsPerson: true}
 	_, err := log.Do(t.Context(), jobrecord.Put(d.progressKey(), saved))

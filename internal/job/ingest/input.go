@@ -55,7 +55,7 @@ func (in input) scan(ctx context.Context, partition int32, ticket flightrpc.Scan
 // records visits the records in a range of offsets, except oversized ones, which were never stored.
 func (in input) records(ctx context.Context, partition int32, from, to int64, visit func([]convert.Record) (more bool, err error)) error {
 	for from < to {
-		ticket := flightrpc.Scan{Op: flightrpc.OpScan, Selection: flightrpc.Selection{Offset: new(from), To: &to}, MaxBytes: -1}
+		ticket := flightrpc.Scan{Op: flightrpc.OpScan, Offset: new(from), To: &to, MaxBytes: -1}
 		err := in.scan(ctx, partition, ticket, func(rows arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
 			return visit(convert.AppendRecords(nil, rows))
 		})

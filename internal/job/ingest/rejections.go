@@ -7,6 +7,7 @@ import (
 	"hash/maphash"
 	"maps"
 	"math"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
@@ -152,8 +153,8 @@ func (s *rejections) add(r rejection) {
 // moveTo takes the errors before some records out of ahead.
 func (s *rejections) moveTo(records []convert.Record) {
 	first := map[int32]int64{}
-	for i := len(records) - 1; i >= 0; i-- {
-		first[records[i].Partition] = records[i].Offset
+	for _, record := range slices.Backward(records) {
+		first[record.Partition] = record.Offset
 	}
 	for partition, ahead := range s.ahead {
 		below, isRead := first[partition]

@@ -107,7 +107,7 @@ func (r *run) planTable(ctx context.Context, records []convert.Record) (*firstTa
 	if mixes {
 		return nil, inHalves(records), nil
 	}
-	definition := protocol.CreateTable{Named: protocol.Named{Name: r.def.Table}, Schema: protocol.Schema{Schema: schema}, Options: options}
+	definition := protocol.CreateTable{Name: r.def.Table, Schema: protocol.Schema{Schema: schema}, Options: options}
 	return &firstTable{definition: definition, changes: changes}, plan{}, nil
 }
 

@@ -62,7 +62,7 @@ func startCluster(t *testing.T, assigned map[string]Assignment) *testCluster {
 				return d, nil
 			},
 			Measure: func(context.Context, idleWorker) jobapi.Status {
-				return jobapi.Status{Lag: jobapi.Lag{Records: new(int64(id))}}
+				return jobapi.Status{Records: new(int64(id))}
 			},
 		})
 		require.NoError(t, runner.Reconcile(t.Context(), c.view))

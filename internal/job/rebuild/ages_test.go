@@ -38,7 +38,7 @@ func (m *agedLog) write() {
 	var texts []string
 	for _, id := range m.random.Perm(8)[:1+m.random.IntN(6)] {
 		m.written++
-		row := agedRow{modelRow: modelRow{id: id, zone: m.random.IntN(9), n: m.written}, commitMs: m.rig.node.Now().UnixMilli()}
+		row := agedRow{id: id, zone: m.random.IntN(9), n: m.written, commitMs: m.rig.node.Now().UnixMilli()}
 		m.rows[row.n] = row
 		texts = append(texts, fmt.Sprintf("[%d,%d,%d]", row.id, row.zone, row.n))
 	}
@@ -123,7 +123,7 @@ func (m *agedLog) check(fromMs int64) {
 			if err := json.Unmarshal([]byte(line), &values); err != nil {
 				return err
 			}
-			got = append(got, agedRow{modelRow: modelRow{id: values[0], zone: values[1], n: values[2]}, commitMs: info.CommitTimestamp})
+			got = append(got, agedRow{id: values[0], zone: values[1], n: values[2], commitMs: info.CommitTimestamp})
 		}
 		return nil
 	}))

@@ -15,7 +15,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // loader puts the rows into the staged table.
@@ -175,7 +174,7 @@ func (a *attempt) syncLake(ctx context.Context) error {
 	if !a.staged.Options.Lake {
 		return nil
 	}
-	_, err := a.o.Tables.Lakes.SyncTable(ctx, flightrpc.OnLake{Named: protocol.Named{Name: a.staged.Name}})
+	_, err := a.o.Tables.Lakes.SyncTable(ctx, flightrpc.OnLake{Name: a.staged.Name})
 	return err
 }
 

@@ -98,7 +98,7 @@ func (s *Service) checkRows(ctx context.Context, r *record, old *tablecatalog.Ta
 	if err != nil {
 		return err
 	}
-	definition := protocol.CreateTable{Named: protocol.Named{Name: r.stagedName()}, Schema: protocol.Schema{Schema: p.schema}, Options: p.options}
+	definition := protocol.CreateTable{Name: r.stagedName(), Schema: protocol.Schema{Schema: p.schema}, Options: p.options}
 	draft, err := s.o.Tables.Writes.OpenDraft(ctx, definition, p.schema)
 	if err != nil {
 		return err
@@ -190,6 +190,6 @@ func (s *Service) estimateBytes(ctx context.Context, old *tablecatalog.Table) (i
 	if err := calls.Wait(); err != nil || !old.Options.Lake {
 		return logs.Load(), err
 	}
-	lake, err := s.o.Tables.Lakes.DescribeLake(ctx, flightrpc.OnLake{Named: protocol.Named{Name: old.Name}})
+	lake, err := s.o.Tables.Lakes.DescribeLake(ctx, flightrpc.OnLake{Name: old.Name})
 	return max(logs.Load(), lake.Bytes) + lake.Bytes, err
 }

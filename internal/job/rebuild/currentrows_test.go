@@ -38,7 +38,7 @@ func (r *rig) changedSince(fromMs int64) (current map[int]agedRow, changes int) 
 					return err
 				}
 				changes++
-				current[values[0]] = agedRow{modelRow: modelRow{id: values[0], zone: values[1], n: values[2]}, commitMs: info.CommitTimestamp}
+				current[values[0]] = agedRow{id: values[0], zone: values[1], n: values[2], commitMs: info.CommitTimestamp}
 				if info.Changes[i] == arrowbatch.Delete {
 					delete(current, values[0])
 				}
@@ -54,7 +54,7 @@ func (r *rig) trimBefore(ms int64) {
 		wire := tableservice.WireBucket(b.id)
 		offset, err := r.tables.Buckets.OffsetForTimestamp(r.ctx, wire, ms)
 		require.NoError(r.t, err)
-		_, err = r.tables.Buckets.Trim(r.ctx, flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: wire}, Offset: offset})
+		_, err = r.tables.Buckets.Trim(r.ctx, flightrpc.Trim{Bucket: wire, Offset: offset})
 		require.NoError(r.t, err)
 	}
 }
@@ -206,7 +206,7 @@ func changeRandomRows(r *rig, random *rand.Rand, current map[int]agedRow) {
 		var texts []string
 		for range 1 + random.IntN(5) {
 			id := random.IntN(40)
-			row := agedRow{modelRow: modelRow{id: id, zone: id % 3, n: random.IntN(1e6)}, commitMs: r.node.Now().UnixMilli()}
+			row := agedRow{id: id, zone: id % 3, n: random.IntN(1e6), commitMs: r.node.Now().UnixMilli()}
 			current[id] = row
 			texts = append(texts, fmt.Sprintf("[%d,%d,%d]", row.id, row.zone, row.n))
 		}

@@ -134,7 +134,7 @@ func sameOptions(a, b protocol.Options) bool {
 }
 
 func (a *attempt) alterStaged(ctx context.Context, alteration protocol.Alteration) error {
-	_, err := a.o.Tables.DDL.AlterTable(ctx, flightrpc.AlterTable{Named: protocol.Named{Name: a.staged.Name}, Alteration: alteration})
+	_, err := a.o.Tables.DDL.AlterTable(ctx, flightrpc.AlterTable{Name: a.staged.Name, Alteration: alteration})
 	if tableservice.KindOf(err) == tableservice.Invalid {
 		return fmt.Errorf("%w: the new table cannot follow a change of the old one: %w", errRestart, err)
 	}

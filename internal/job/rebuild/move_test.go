@@ -102,7 +102,7 @@ func (r *rig) send(ctx context.Context, b protocol.Bucket, sequence int32, rows 
 	if err != nil {
 		return result, err
 	}
-	err = w.Write(ctx, tableservice.Input{Rows: arrowtest.Rows(r.t, schema, rows), PutBatch: flightrpc.PutBatch{Sequence: &sequence}})
+	err = w.Write(ctx, tableservice.Input{Rows: arrowtest.Rows(r.t, schema, rows), Sequence: &sequence})
 	err = cmp.Or(w.Close(), err)
 	return result, err
 }
@@ -295,7 +295,7 @@ func TestTheOldTableFollowsTrimsOfAMovedPartitionAndFailsWithoutIt(t *testing.T)
 		before := r.table()
 		old, _ := r.change("", "[1,1]")
 		trim := func(t *tablecatalog.Table) error {
-			_, err := r.tables.Buckets.Trim(r.ctx, flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: r.bucketOf(t, "day=2")}, Offset: 1})
+			_, err := r.tables.Buckets.Trim(r.ctx, flightrpc.Trim{Bucket: r.bucketOf(t, "day=2"), Offset: 1})
 			return err
 		}
 		require.ErrorContains(t, trim(before), "trim it there")
@@ -321,7 +321,7 @@ func (r *rig) addLake() {
 }
 
 func (r *rig) rebuildWithShortKeep() (old string) {
-	request := protocol.RebuildTable{Named: protocol.Named{Name: r.table().Name}, Reshape: protocol.Reshape{Buckets: 2}}
+	request := protocol.RebuildTable{Name: r.table().Name, Buckets: 2}
 	request.KeepOldMs = minKeepOld.Milliseconds()
 	_, err := r.service.Start(r.ctx, request)
 	require.NoError(r.t, err)

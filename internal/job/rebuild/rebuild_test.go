@@ -219,7 +219,7 @@ func (r *rig) appendTo(table uint64, sequence int32, deletes bool, rows string) 
 	command := flightrpc.Put{Op: flightrpc.OpAppend, Bucket: &protocol.Bucket{Table: table}, WriterID: new(int64(1)), Delete: deletes}
 	w, err := r.tables.Writes.OpenWriter(r.ctx, command, schema, tableservice.WriterOptions{Appended: func(a flightrpc.Appended) { result = a }})
 	require.NoError(r.t, err)
-	err = w.Write(r.ctx, tableservice.Input{Rows: arrowtest.Rows(r.t, schema, rows), PutBatch: flightrpc.PutBatch{Sequence: &sequence}})
+	err = w.Write(r.ctx, tableservice.Input{Rows: arrowtest.Rows(r.t, schema, rows), Sequence: &sequence})
 	require.NoError(r.t, w.Close())
 	return result, err
 }
@@ -299,7 +299,7 @@ func TestATableWithTheOldOnesNameHoldsUpTheSwapWithoutPauses(t *testing.T) {
 		require.Contains(t, r.state().Reason, "rename that table")
 		require.Zero(t, pauses.Load())
 
-		_, err := r.tables.DDL.RenameTable(r.ctx, flightrpc.RenameTable{Named: protocol.Named{Name: "t__old_1"}, To: "mine"})
+		_, err := r.tables.DDL.RenameTable(r.ctx, flightrpc.RenameTable{Name: "t__old_1", To: "mine"})
 		require.NoError(t, err)
 		r.done()
 		require.Equal(t, []string{"[1]"}, r.lines("mine"))
@@ -357,14 +357,14 @@ func TestWhatWouldMakeTheCopyWrongIsRefusedWhileItRuns(t *testing.T) {
 		r.holdBack()
 		r.start(protocol.Reshape{})
 		r.start(protocol.Reshape{}) // a repeated request gets the running rebuild
-		_, trimErr := r.tables.Buckets.Trim(r.ctx, flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: protocol.Bucket{Table: 1, Partition: new(int64(0))}}, Offset: 1})
+		_, trimErr := r.tables.Buckets.Trim(r.ctx, flightrpc.Trim{Bucket: protocol.Bucket{Table: 1, Partition: new(int64(0))}, Offset: 1})
 		_, renameErr := r.tables.DDL.RenameTable(r.ctx, flightrpc.RenameTable{Named: tableT, To: "u"})
-		_, secondErr := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: protocol.Reshape{Buckets: 2}})
+		_, secondErr := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT, Buckets: 2})
 		for _, err := range []error{trimErr, renameErr, secondErr, r.tables.DDL.DropPartition(r.ctx, flightrpc.NamedPartition{Named: tableT, Key: "day=1"})} {
 			require.ErrorContains(t, err, "is being rebuilt")
 		}
 		require.ErrorContains(t, r.tryPut(flightrpc.Put{Path: []string{"t__new_1"}}, "day int32", "[2]"), "is filled by a rebuild")
-		_, alterErr := r.tables.DDL.AlterForClient(r.ctx, flightrpc.AlterTable{Named: protocol.Named{Name: "t__new_1"}, Alteration: protocol.Alteration{Buckets: 2}})
+		_, alterErr := r.tables.DDL.AlterForClient(r.ctx, flightrpc.AlterTable{Name: "t__new_1", Buckets: 2})
 		require.ErrorContains(t, alterErr, "is filled by a rebuild")
 
 		require.NoError(t, r.tables.DDL.DropTable(r.ctx, tableT))
@@ -429,7 +429,7 @@ func TestNoOtherNameShowsRowsToThoseWhoMayNotReadTheTable(t *testing.T) {
 		isDenied(nil, r.tables.Scans.Scan(noReader, flightrpc.Scan{Op: flightrpc.OpScan, Bucket: protocol.Bucket{Table: 1}}, nil))
 		isDenied(r.tables.DDL.RenameTable(noReader, flightrpc.RenameTable{Named: tableT, To: "mine"}))
 		isDenied(r.service.DrainWrites(noReader, flightrpc.OnTableID{Table: 1}))
-		isDenied(r.tables.Buckets.SealBucket(noReader, flightrpc.SealBucket{OnBucket: flightrpc.OnBucket{Bucket: protocol.Bucket{Table: 1}}}))
+		isDenied(r.tables.Buckets.SealBucket(noReader, flightrpc.SealBucket{Bucket: protocol.Bucket{Table: 1}}))
 
 		_, err = r.tables.DDL.RenameTable(r.ctx, flightrpc.RenameTable{Named: tableT, To: "u"})
 		require.NoError(t, err)

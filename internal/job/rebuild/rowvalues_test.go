@@ -34,7 +34,7 @@ func TestAConditionIsNeverInTheMetadataAndGoesWithItsRebuild(t *testing.T) {
 		shape := protocol.Reshape{Where: "name != 'Erased'"}
 		r.start(shape)
 		r.start(shape) // as after a lost answer
-		_, err := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT, Reshape: protocol.Reshape{Where: "name != 'b'"}})
+		_, err := r.service.Start(r.ctx, protocol.RebuildTable{Named: tableT, Where: "name != 'b'"})
 		require.ErrorContains(t, err, "is being rebuilt")
 		r.requireNotInMetadata("Erased")
 		require.NoError(t, r.service.Erase(r.ctx, 1))

@@ -97,7 +97,7 @@ type RowChanges struct {
 
 // StartChanges is [Service.Start] for a statement. It fails with a [meta.ConfigConflict] if the table is no longer t, or is being rebuilt.
 func (s *Service) StartChanges(ctx context.Context, t *tablecatalog.Table, changes RowChanges) (*protocol.Rebuild, error) {
-	old, r, err := s.prepare(ctx, protocol.RebuildTable{Named: protocol.Named{Name: t.Name}}, nil)
+	old, r, err := s.prepare(ctx, protocol.RebuildTable{Name: t.Name}, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -18,7 +17,7 @@ func withSource(t *testing.T, options protocol.Options) *definitions {
 	tables := tablecatalog.New(log, tablecatalog.Options{})
 	_, err := tables.Create(t.Context(), "default.source", arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil), options)
 	require.NoError(t, err)
-	return &definitions{o: &Options{Env: tablejob.Env{Meta: log, Catalog: tables}}}
+	return &definitions{o: &Options{Meta: log, Catalog: tables}}
 }
 
 func totalsOf(source string) *definition {

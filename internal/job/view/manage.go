@@ -43,7 +43,7 @@ func bucketsFor(d *definition, wanted int32) (int32, error) {
 // prepare checks a new view, and returns its definition and its table.
 func (s *Service) prepare(ctx context.Context, spec protocol.ViewSpec, written string, dialect json.RawMessage) (*definition, protocol.CreateTable, error) {
 	name := protocol.FullName(spec.Name)
-	table := protocol.CreateTable{Named: protocol.Named{Name: name}}
+	table := protocol.CreateTable{Name: name}
 	if err := auth.AuthorizeCreate(ctx, name); err != nil {
 		return nil, table, err
 	}

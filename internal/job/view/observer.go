@@ -31,7 +31,7 @@ func (ob *observer) observe(ctx context.Context, t *tablecatalog.Table) (observe
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()
 	state := ob.o.Meta.View()
-	o := observed{table: t, position: position{Table: t.ID, Buckets: map[bucket]span{}}}
+	o := observed{table: t, Table: t.ID, Buckets: map[bucket]span{}}
 	for partition := range t.Partitions() {
 		for number := range partition.Buckets() {
 			b := bucket{partition: partition.ID, number: number}

@@ -116,7 +116,7 @@ func (rf *Refills) replace(ctx context.Context, r replacement) error {
 	r.def.FormerSources = rf.definitions.lostSources(r.def, nil)
 	shape := reshape(r.table, r.schema, r.def.Planned)
 	shape.Buckets = r.buckets
-	body := protocol.RebuildTable{Named: protocol.Named{Name: r.table.Name}, Reshape: shape, KeepOldMs: keepOld.Milliseconds()}
+	body := protocol.RebuildTable{Name: r.table.Name, Reshape: shape, KeepOldMs: keepOld.Milliseconds()}
 	refill := &rebuild.Refill{By: rebuild.View, Settings: jobrecord.Encode(r.def), Filters: true}
 	unchanged := tablejob.Expect(tablecatalog.ViewKey(r.base.table.ID), r.base.def.Version)
 	unchanged.Expect(r.base.table)

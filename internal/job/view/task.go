@@ -90,8 +90,8 @@ func inputOf(t *tablecatalog.Table, from *position, to position, columns []strin
 		if first < end {
 			in.Changes = append(in.Changes, flightrpc.Scan{
 				Op: flightrpc.OpScan, Bucket: tableservice.WireBucket(to.id(b)), SchemaID: new(t.Newest().ID),
-				Selection: flightrpc.Selection{Offset: &first, To: &end, Columns: columns, Changes: t.Keyed()},
-				MaxBytes:  -1, Forward: true, Merge: true, Pinned: true, SkipRetractions: true,
+				Offset: &first, To: &end, Columns: columns, Changes: t.Keyed(),
+				MaxBytes: -1, Forward: true, Merge: true, Pinned: true, SkipRetractions: true,
 			})
 		}
 	}

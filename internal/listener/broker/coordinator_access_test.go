@@ -35,10 +35,10 @@ type oneConsumer struct {
 
 func (o oneConsumer) Submit(req coordinator.Request) backend.GroupCall {
 	if h, ok := req.(*coordinator.ConsumerHeartbeat); ok {
-		return refusedCall{&coordinator.ConsumerHeartbeatAnswer{Response: consumergroup.Response{HasAssignment: h.MayDescribe(o.topic.Name)}}}
+		return refusedCall{&coordinator.ConsumerHeartbeatAnswer{HasAssignment: h.MayDescribe(o.topic.Name)}}
 	}
 	members := []consumergroup.Member{{Target: consumergroup.Target{{Topic: o.topic.ID}}}}
-	return refusedCall{&coordinator.ConsumerDescription{Description: consumergroup.Description{Members: members}}}
+	return refusedCall{&coordinator.ConsumerDescription{Members: members}}
 }
 
 func TestRightsToAGroupOrTransactionalIDGiveNoneToTopics(t *testing.T) {

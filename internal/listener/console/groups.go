@@ -190,7 +190,7 @@ func (r *request) measureLags(groups map[string]*group, topics []string) {
 			start := offsetOf(starts, p.Topic, p.Partition)
 			p.End = offsetOf(ends, p.Topic, p.Partition)
 			if p.Lag < 0 && p.Committed >= 0 && start >= 0 && p.End >= 0 {
-				measured[p] = &lag.Position{Partition: lag.Partition{Topic: p.Topic, Index: p.Partition}, Committed: p.Committed, Start: start, End: p.End}
+				measured[p] = &lag.Position{Topic: p.Topic, Index: p.Partition, Committed: p.Committed, Start: start, End: p.End}
 			}
 		}
 	}

@@ -24,7 +24,7 @@ func (r *request) getRebuild() (any, error) {
 	if owner != "" {
 		return answer, nil
 	}
-	answer["rebuild"], err = r.node.Rebuilds.Describe(r.ctx, flightrpc.OnRebuild{Named: protocol.Named{Name: t.Name}})
+	answer["rebuild"], err = r.node.Rebuilds.Describe(r.ctx, flightrpc.OnRebuild{Name: t.Name})
 	if tableservice.KindOf(err) == tableservice.NotFound {
 		err = nil
 	}

@@ -24,7 +24,7 @@ func (r *request) listTables() (any, error) {
 	listed, err := r.node.Tables.Catalog.ListTables(r.ctx, flightrpc.ListTables{})
 	tables := []object{}
 	for _, name := range listed.Names {
-		t, err := r.node.Tables.Catalog.Describe(r.ctx, flightrpc.DescribeTable{Named: protocol.Named{Name: name}, MaxBuckets: 1})
+		t, err := r.node.Tables.Catalog.Describe(r.ctx, flightrpc.DescribeTable{Name: name, MaxBuckets: 1})
 		r.tolerate("tables", unlessDropped(err))
 		if err == nil {
 			tables = append(tables, object{
@@ -138,6 +138,6 @@ func (r *request) getBuckets() (any, error) {
 func (r *request) getLake() (any, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
 	defer cancel()
-	status, err := r.node.Tables.Lakes.DescribeLake(ctx, flightrpc.OnLake{Named: protocol.Named{Name: r.name}})
+	status, err := r.node.Tables.Lakes.DescribeLake(ctx, flightrpc.OnLake{Name: r.name})
 	return object{"lake": status}, err
 }

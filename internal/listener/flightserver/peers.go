@@ -85,7 +85,7 @@ func (p peer) DescribeBucket(ctx context.Context, b protocol.Bucket) (state prot
 
 func (p peer) OffsetForTimestamp(ctx context.Context, b protocol.Bucket, ms int64) (int64, error) {
 	var result flightrpc.Offset
-	body := flightrpc.ListOffsets{OnBucket: flightrpc.OnBucket{Bucket: b}, Spec: flightrpc.OffsetSpec{Kind: "timestamp", Timestamp: &ms}}
+	body := flightrpc.ListOffsets{Bucket: b, Spec: flightrpc.OffsetSpec{Kind: "timestamp", Timestamp: &ms}}
 	err := p.conn.Action(ctx, flightrpc.ActionListOffsets, body, &result)
 	return result.Offset, fromStatus(err)
 }

@@ -84,7 +84,7 @@ func (r *rig) action(ctx context.Context, name, body string) (metadata.MD, error
 }
 
 func (r *rig) create(options protocol.Options) {
-	body := protocol.CreateTable{Named: protocol.Named{Name: "people"}, Schema: protocol.Schema{Schema: columns}, Options: options}
+	body := protocol.CreateTable{Name: "people", Schema: protocol.Schema{Schema: columns}, Options: options}
 	_, err := r.action(r.Context(), flightrpc.ActionCreateTable, string(flightrpc.JSON(body)))
 	require.NoError(r, err)
 }

@@ -76,7 +76,7 @@ func New(o Options) http.Handler {
 	}
 	for _, route := range served {
 		mux.Handle("GET "+Path+"/v1"+route.path, c.handle(route.serve))
-		for _, method := range strings.Fields(route.methods) {
+		for method := range strings.FieldsSeq(route.methods) {
 			endpoints = append(endpoints, method+" /v1/{prefix}"+route.path)
 		}
 	}

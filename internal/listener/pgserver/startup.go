@@ -187,7 +187,7 @@ func (c *session) applyStartup(parameters map[string]string) (err error) {
 	}
 	c.settings = defaultSettings(c.user, &c.server.o)
 	const escapedSpace = "\x00"
-	for _, option := range strings.Fields(strings.ReplaceAll(parameters["options"], `\ `, escapedSpace)) {
+	for option := range strings.FieldsSeq(strings.ReplaceAll(parameters["options"], `\ `, escapedSpace)) {
 		option = strings.TrimPrefix(strings.TrimPrefix(option, "-c"), "--")
 		if option == "" {
 			continue

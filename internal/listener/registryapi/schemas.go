@@ -3,8 +3,7 @@ package registryapi
 import (
 	"slices"
 	"strconv"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 	"github.com/tidemark-io/tidemark/internal/format/schema/wire"

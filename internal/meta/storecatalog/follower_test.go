@@ -46,7 +46,7 @@ func TestAFollowerLeavesTheLastSavesOfAGenerationForTheNextGeneration(t *testing
 
 	state, err := Apply(loaded.State, meta.PutKv{Key: "key", Value: []byte("of the successor")})
 	require.NoError(t, err)
-	first := segment{position: position{Generation: 1, Sequence: 1}, to: state.Index()}
+	first := segment{Generation: 1, Sequence: 1, to: state.Index()}
 	data, err := encodeObject(first.name(), state.EncodeSnapshot())
 	require.NoError(t, err)
 	require.NoError(t, store.Put(t.Context(), clusterPrefix("c")+first.name(), data))

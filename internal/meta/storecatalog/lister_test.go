@@ -69,7 +69,7 @@ func TestOldMetadataIsStaleInAStoreWithAHistory(t *testing.T) {
 
 func TestASweepDeletesWhatListingsLeaveOut(t *testing.T) {
 	n, storage, store := withHistory(t)
-	late := clusterPrefix("c") + segment{position: position{Sequence: 1}, from: 1, to: 1}.name()
+	late := clusterPrefix("c") + segment{Sequence: 1, from: 1, to: 1}.name()
 	require.NoError(t, store.Put(t.Context(), late, nil))
 	n.upgrade()
 	require.NoError(t, n.attach("of the former process", "a"))

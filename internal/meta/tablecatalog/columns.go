@@ -116,7 +116,7 @@ func (f *field) build(version int) (built arrow.Field, marked bool) {
 
 // alterColumns returns the root of the newest schema after the column changes of an alteration.
 func (t *Table) alterColumns(a protocol.Alteration) (*field, error) {
-	root := &field{Field: arrow.Field{Type: arrow.StructOf()}}
+	root := &field{Type: arrow.StructOf()}
 	for i, f := range t.Newest().Schema.Fields() {
 		root.children = append(root.children, newField(f, i))
 	}

@@ -140,8 +140,8 @@ func readYAML(path string) (map[string]any, error) {
 		var document yaml.Node
 		if err := documents.Decode(&document); errors.Is(err, io.EOF) {
 			return flat, nil
-		} else if at := bytes.Index(text, []byte("\n\t")); err != nil && at >= 0 {
-			return nil, fmt.Errorf("%w (line %d is indented with a tab; YAML takes only spaces)", err, bytes.Count(text[:at], []byte("\n"))+2)
+		} else if before, _, ok := bytes.Cut(text, []byte("\n\t")); err != nil && ok {
+			return nil, fmt.Errorf("%w (line %d is indented with a tab; YAML takes only spaces)", err, bytes.Count(before, []byte("\n"))+2)
 		} else if err != nil && bytes.ContainsRune(text, '\u00a0') {
 			return nil, fmt.Errorf("%w (the file has no-break spaces, which YAML does not take for spaces)", err)
 		} else if err != nil {

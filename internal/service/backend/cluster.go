@@ -63,7 +63,7 @@ const (
 
 // ParseNodeIDs parses the value of [DrainedNodes]. The error is a *topicconfig.ValueError.
 func ParseNodeIDs(value string) (ids []int32, err error) {
-	for _, text := range strings.Fields(strings.ReplaceAll(value, ",", " ")) {
+	for text := range strings.FieldsSeq(strings.ReplaceAll(value, ",", " ")) {
 		id, err := strconv.ParseUint(text, 10, 31)
 		if err != nil {
 			return nil, &topicconfig.ValueError{Name: DrainedNodes, Value: value, Reason: "not a list of node ids"}

@@ -43,7 +43,7 @@ func oldCluster(t *testing.T, nodes ...oldNode) (*meta.Log, []meta.Claim) {
 		do(meta.AnnounceLevel{Node: id, Level: levelOfRelease[node.version], Build: node.version})
 		do(meta.RaiseLevel{Level: meta.LevelCluster, Nodes: []int32{id}})
 		do(meta.RegisterBroker{NodeEpoch: epoch, Broker: meta.Broker{ID: id, Kafka: []string{"h:1"}}})
-		do(placement.AbilityReport{Abilities: placement.Abilities{Loads: node.version == "0.10.0"}, NodeEpoch: epoch}.Commands(log.View(), id)[0])
+		do(placement.AbilityReport{Loads: node.version == "0.10.0", NodeEpoch: epoch}.Commands(log.View(), id)[0])
 		if node.isLive {
 			key, err := backend.Claim(t.Context(), fmt.Sprint("live/", id), fmt.Appendf(nil, `{"node":%d,"build":%q}`, id, node.version))
 			require.NoError(t, err)

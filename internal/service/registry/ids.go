@@ -3,8 +3,7 @@ package registry
 import (
 	"encoding/binary"
 	"math"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema/wire"
 )

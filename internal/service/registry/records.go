@@ -10,8 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 )
@@ -77,7 +76,7 @@ type schemaBody struct {
 
 func digestOf(s *schema.Schema) uuid.UUID {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%x %q %q", s.Fingerprint(), []byte(s.Metadata), []byte(s.RuleSet)))
-	return uuid.UUID(sum[:len(uuid.Nil)])
+	return uuid.UUID(sum[:len(uuid.UUID{})])
 }
 
 // newSchemaRecord returns the record of s in the spelling of d.

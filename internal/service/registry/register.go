@@ -10,8 +10,7 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 	"github.com/tidemark-io/tidemark/internal/format/schema/wire"
@@ -331,7 +330,7 @@ func (r *Registry) planImport(ctx context.Context, s *State, v schema.Version) (
 	var record *schemaRecord
 	if !present.stored() {
 		record = newSchemaRecord(parsed, parsed.Definition)
-		if v.GUID != uuid.Nil {
+		if v.GUID != uuid.Nil() {
 			record.GUID = v.GUID
 		}
 	}

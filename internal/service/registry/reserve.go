@@ -2,8 +2,7 @@ package registry
 
 import (
 	"context"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 )
@@ -29,5 +28,5 @@ func (r *Registry) ReserveID(ctx context.Context, id int32) error {
 // Reserved reports whether an id was set aside by [Registry.ReserveID] and has never had a schema.
 func (s *State) Reserved(id int32) bool {
 	record := s.schemas[id]
-	return record != nil && record.Digest == uuid.Nil
+	return record != nil && record.Digest == uuid.Nil()
 }

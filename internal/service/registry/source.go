@@ -5,8 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 	"github.com/tidemark-io/tidemark/internal/format/schema/wire"

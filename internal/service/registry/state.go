@@ -6,8 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 	"github.com/tidemark-io/tidemark/internal/format/schema/wire"
@@ -202,7 +201,7 @@ func (s *State) Schema(id int32) (*schema.Schema, error) {
 func (s *State) Definition(id int32) (schema.Definition, uuid.UUID, error) {
 	record := s.schemas[id]
 	if !record.stored() {
-		return schema.Definition{}, uuid.Nil, wire.Errorf(wire.SchemaNotFound, "Schema %d not found", id)
+		return schema.Definition{}, uuid.Nil(), wire.Errorf(wire.SchemaNotFound, "Schema %d not found", id)
 	}
 	definition, err := record.definition()
 	definition.Text = strings.TrimPrefix(definition.Text, "\uFEFF") // as parsing does

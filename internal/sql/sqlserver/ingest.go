@@ -49,7 +49,7 @@ func (s *Server) DraftOf(ctx context.Context, command *flightpb.CommandStatement
 func (s *Server) prepareTable(ctx context.Context, name string, schema *arrow.Schema, mode *flightsql.TableDefinitionOptions) error {
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()
-	definition := protocol.CreateTable{Named: protocol.Named{Name: name}, Schema: protocol.Schema{Schema: schema}}
+	definition := protocol.CreateTable{Name: name, Schema: protocol.Schema{Schema: schema}}
 	appends := mode.GetIfExists() == flightsql.TableDefinitionOptionsTableExistsOptionAppend
 	_, err := s.tables.Catalog.Definition(ctx, definition.Named)
 	switch {

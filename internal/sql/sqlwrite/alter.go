@@ -137,7 +137,7 @@ func (a alteration) rename(ctx context.Context, s *Service, t *tablecatalog.Tabl
 	if to == t.Name { // only the case changes
 		to = database + "." + a.newName.text
 	}
-	_, err := s.o.Tables.DDL.RenameTable(ctx, flightrpc.RenameTable{Named: protocol.Named{Name: t.Name}, To: to, TableID: uint64(t.ID)})
+	_, err := s.o.Tables.DDL.RenameTable(ctx, flightrpc.RenameTable{Name: t.Name, To: to, TableID: uint64(t.ID)})
 	return err
 }
 
@@ -194,7 +194,7 @@ func (a alteration) changeColumns(ctx context.Context, s *Service, session Sessi
 	if err != nil {
 		return err
 	}
-	body := flightrpc.AlterTable{Named: protocol.Named{Name: t.Name}}
+	body := flightrpc.AlterTable{Name: t.Name}
 	if added != nil {
 		body.Add.Schema = arrow.NewSchema(added, nil)
 	}

@@ -37,7 +37,7 @@ func TestAnAppendStoresEachRowOnceHoweverOftenItIsRepeated(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withTables(t, func(t *testing.T, r *rig) {
 				_, err := r.service.o.Tables.DDL.CreateTable(r.ctx, protocol.CreateTable{
-					Named: protocol.Named{Name: "t"}, Schema: protocol.Schema{Schema: arrowtest.Schema("id int64, n int64")}, Options: options,
+					Name: "t", Schema: protocol.Schema{Schema: arrowtest.Schema("id int64, n int64")}, Options: options,
 				})
 				require.NoError(t, err)
 				r.expect(

@@ -163,7 +163,7 @@ func (c logAppend) route(rows arrow.RecordBatch, first int64) ([]routing.Group, 
 			if err != nil {
 				return nil, err
 			}
-			groups = append(groups, routing.Group{Target: routing.Target{Partition: partition.Partition, Bucket: bucket}, Rows: taken, Positions: positions})
+			groups = append(groups, routing.Group{Partition: partition.Partition, Bucket: bucket, Rows: taken, Positions: positions})
 		}
 	}
 	return groups, nil

@@ -40,7 +40,7 @@ func (s *Service) authorizeRebuild(ctx context.Context, t *tablecatalog.Table) e
 
 // run returns the number of rows that the rebuild has left out. It cancels the rebuild if the caller goes.
 func (r tableRebuild) run(ctx context.Context) (leftOut int64, _ error) {
-	request := protocol.RebuildTable{Named: protocol.Named{Name: r.table.Name}, Reshape: r.shape, KeepOldMs: r.keepOld.Milliseconds()}
+	request := protocol.RebuildTable{Name: r.table.Name, Reshape: r.shape, KeepOldMs: r.keepOld.Milliseconds()}
 	return r.runFrom(ctx, func(ctx context.Context) (*protocol.Rebuild, error) { return r.service.o.Rebuilds.Start(ctx, request) })
 }
 
@@ -59,7 +59,7 @@ func (r tableRebuild) runFrom(ctx context.Context, start func(context.Context) (
 }
 
 func (r tableRebuild) await(ctx context.Context, state *protocol.Rebuild) (int64, error) {
-	named := flightrpc.OnRebuild{Named: protocol.Named{Name: r.table.Name}, TableID: state.TableID}
+	named := flightrpc.OnRebuild{Name: r.table.Name, TableID: state.TableID}
 	waiting, stop := r.service.o.Tables.Nodes.UntilStopped(ctx)
 	defer stop()
 	startedMs := state.StartedMs

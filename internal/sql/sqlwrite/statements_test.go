@@ -158,7 +158,7 @@ func TestADropChecksEveryNameFirst(t *testing.T) {
 		all := []string{"default.t", "shop.Twin", "shop.t", "shop.twin"}
 		for _, name := range all {
 			_, err := r.service.o.Tables.DDL.CreateTable(r.ctx, protocol.CreateTable{
-				Named: protocol.Named{Name: name}, Schema: protocol.Schema{Schema: arrowtest.Schema("n int64")},
+				Name: name, Schema: protocol.Schema{Schema: arrowtest.Schema("n int64")},
 			})
 			require.NoError(t, err)
 		}

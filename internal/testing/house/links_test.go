@@ -68,7 +68,7 @@ func TestLinksBetweenPagesResolve(t *testing.T) {
 }
 
 func TestLinksThatReleasesGiveOutResolve(t *testing.T) {
-	for _, link := range strings.Fields(readFile(t, releasedLinks)) {
+	for link := range strings.FieldsSeq(readFile(t, releasedLinks)) {
 		page, anchor, _ := strings.Cut(link, "#")
 		checkLink(t, releasedLinks, page, anchor)
 	}

@@ -99,7 +99,7 @@ func TestAccess_PostgresTakesPasswordsTokensAndCertificatesOnlyOverTLS(t *testin
 	require.NoError(t, err)
 	require.Equal(t, "[[2]]", queryText(s.ctx, db, "select count(*) from secret"))
 
-	token, err := s.tables.CreateToken(s.ctx, protocol.CreateToken{TokenSpec: protocol.TokenSpec{Name: "app", Read: []string{"keyed"}}})
+	token, err := s.tables.CreateToken(s.ctx, protocol.CreateToken{Name: "app", Read: []string{"keyed"}})
 	require.NoError(t, err)
 	db = s.login("anything", token.Secret)
 	require.Equal(t, "[[1]]", queryText(s.ctx, db, "select n from keyed where n = $1", 1))

@@ -267,7 +267,7 @@ func TestCopies_ADropLeavesNoValueInTheRestTheErrorsTableOrAnOldTable(t *testing
 		}
 		require.NoError(t, drop("other"))
 		require.ErrorContains(t, drop("salary"), `"default.rows_errors" has rejected records`)
-		_, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: protocol.Reshape{Drop: []string{"salary"}}})
+		_, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Name: "rows", Drop: []string{"salary"}})
 		require.ErrorContains(t, err, "has rejected records")
 		require.NoError(t, r.tables.DropTable(r.ctx, "rows_errors"))
 		require.ErrorContains(t, drop("salary"), "tidemark table rebuild default.rows --drop salary")

@@ -264,7 +264,7 @@ func TestIngest_TheFirstRebuildAfterAnUpgradeWarnsOfEarlierTrims(t *testing.T) {
 		r.produce(0, `{"n":1}`)
 		rebuild := func(ctx context.Context) {
 			r.caughtUp()
-			started, err := r.tables.RebuildIngestion(ctx, protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Named: protocol.Named{Name: "i"}}})
+			started, err := r.tables.RebuildIngestion(ctx, protocol.RebuildIngestion{Name: "i"})
 			require.NoError(t, err)
 			r.awaitRebuild(started, protocol.RebuildDone)
 		}

@@ -163,7 +163,7 @@ func TestIngest_SoftDeletesAndAFilterFollowAModelThroughPowerCuts(t *testing.T) 
 func TestIngest_SoftDeletesCanBeSwitchedOnForATableWithAPrimaryKey(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
-		_, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows", SoftDeletes: true}})
+		_, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "i", Topic: "t", Table: "rows", SoftDeletes: true})
 		require.ErrorContains(t, err, "need a table with a primary key")
 		r.produce(0, `{"k":"a","n":1}`)
 		r.create(protocol.IngestionSpec{Schema: columns(t, "n int64 not null"), Options: protocol.Options{PrimaryKey: []string{"k"}}})

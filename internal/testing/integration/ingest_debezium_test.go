@@ -465,7 +465,7 @@ func TestIngest_AnEventFromBeforeARenameFillsTheRenamedColumn(t *testing.T) {
 
 // reshape waits until the table has its new shape.
 func (r *ingestRig) reshape(shape protocol.Reshape) {
-	started, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: shape})
+	started, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Name: "rows", Reshape: shape})
 	require.NoError(r.t, err)
 	r.must(r.tables.AwaitRebuild(r.ctx, started, func(*protocol.Rebuild) {}))
 }
@@ -585,7 +585,7 @@ func TestIngest_ARebuildToAKeyThatTheEventsLackIsRefused(t *testing.T) {
 		c := r.connector()
 		c.event("c", `"id":1`, `"region":"north"`)
 		c.stored()
-		_, err := r.tables.CheckRebuild(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: protocol.Reshape{PrimaryKey: []string{"region", "id"}}})
+		_, err := r.tables.CheckRebuild(r.ctx, protocol.RebuildTable{Name: "rows", PrimaryKey: []string{"region", "id"}})
 		require.ErrorContains(t, err, `ingestion "i" fills the table, and could not go on`)
 	})
 }

@@ -39,7 +39,7 @@ func TestIngest_ARebuildUndoesNoEditAfterPurgesAndCopies(t *testing.T) {
 			r.awaitRebuild(r.startTableRebuild(protocol.Reshape{Where: "k != 1"}), protocol.RebuildDone)
 		}},
 		"a deleted ingestion": {keyed, "another writer", func(r *ingestRig) {
-			r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "other", Topic: "t", Table: "rows"}}))
+			r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "other", Topic: "t", Table: "rows"}))
 			require.NoError(r.t, r.tables.DeleteIngestion(r.ctx, "other"))
 		}},
 	} {
@@ -55,7 +55,7 @@ func TestIngest_ARebuildUndoesNoEditAfterPurgesAndCopies(t *testing.T) {
 					r.must(r.tables.PurgeTable(r.ctx, "rows"))
 					r.Stop()
 					r.start()
-					check, err := r.tables.CheckIngestionRebuild(r.ctx, protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Named: protocol.Named{Name: "i"}}})
+					check, err := r.tables.CheckIngestionRebuild(r.ctx, protocol.RebuildIngestion{Name: "i"})
 					require.NoError(t, err)
 					require.Contains(t, check.Reason, c.reason)
 					require.Contains(t, r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildStopped).Reason, c.reason)

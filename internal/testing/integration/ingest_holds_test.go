@@ -94,7 +94,7 @@ func TestIngest_RetentionByAgeWaitsForUnreadRecordsUpToASize(t *testing.T) {
 					c.TierInterval = 20 * time.Millisecond
 				})
 				held, unread := source.create(r, "held"), source.create(r, "unread")
-				r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: held, Table: "rows"}}))
+				r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "i", Topic: held, Table: "rows"}))
 				r.must(r.tables.PauseIngestion(r.ctx, "i"))
 				source.append(r, "held", 0, "")
 				for id := range 2 { // so that a whole round of retention has passed
@@ -144,7 +144,7 @@ func TestIngest_AStoppedIngestionStopsOnlyTheWritersOfItsSourceAndCatchesUp(t *t
 				r.start()
 				held := source.create(r, "held")
 				source.create(r, "other")
-				r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: held, Table: "rows"}}))
+				r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "i", Topic: held, Table: "rows"}))
 				r.must(r.tables.PauseIngestion(r.ctx, "i"))
 				for id := range 4 {
 					source.append(r, "held", id, incompressible(recordBytes))
@@ -196,10 +196,10 @@ func TestIngest_AnIngestionOfAChangelogMissesNothingThroughARebuild(t *testing.T
 		})
 		source := expiringChangelogs
 		held, unread := source.create(r, "held"), source.create(r, "unread")
-		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: held, Table: "rows"}}))
+		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "i", Topic: held, Table: "rows"}))
 		r.must(r.tables.PauseIngestion(r.ctx, "i"))
 		source.append(r, "held", 1, "")
-		started, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "held"}})
+		started, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Name: "held"})
 		require.NoError(t, err)
 		r.must(r.tables.AwaitRebuild(r.ctx, started, nil))
 		source.append(r, "held", 2, "")
@@ -223,12 +223,12 @@ func TestIngest_TheOldTablesOfRebuildsStayUntilAnIngestionHasReadTheirChanges(t 
 		r := newIngestRig(t, 1)
 		source := expiringChangelogs
 		held := source.create(r, "held")
-		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: held, Table: "rows"}}))
+		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "i", Topic: held, Table: "rows"}))
 		r.must(r.tables.PauseIngestion(r.ctx, "i"))
 		source.append(r, "held", 1, "")
 		var old []string
 		for range 2 { // the second table gets only the delete of the row
-			body := protocol.RebuildTable{Named: protocol.Named{Name: "held"}, Reshape: protocol.Reshape{Where: "id > 1"}, KeepOldMs: keepOld.Milliseconds()}
+			body := protocol.RebuildTable{Name: "held", Where: "id > 1", KeepOldMs: keepOld.Milliseconds()}
 			started, err := r.tables.RebuildTable(r.ctx, body)
 			require.NoError(t, err)
 			done, err := r.tables.AwaitRebuild(r.ctx, started, nil)

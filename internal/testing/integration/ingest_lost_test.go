@@ -349,7 +349,7 @@ func TestIngest_NoRowIsStoredBeforeTheStoreHasItsDefinition(t *testing.T) {
 		r.caughtUp()
 
 		catalogFails.Store(true)
-		_, err := r.tables.ResumeIngestion(r.ctx, protocol.ResumeIngestion{Named: protocol.Named{Name: "i"}, From: &protocol.Place{}})
+		_, err := r.tables.ResumeIngestion(r.ctx, protocol.ResumeIngestion{Name: "i", From: &protocol.Place{}})
 		require.Error(t, err)
 		r.await(func(i *protocol.Ingestion) bool {
 			return i.State == protocol.IngestionFailing || len(r.read("rows")) > 1

@@ -101,7 +101,7 @@ func TestIngest_TheFirstReplayTakesARecordForWhichTheTableGainsAColumn(t *testin
 func (r *ingestRig) rebuildWith(column string) string {
 	old, err := r.tables.DescribeTable(r.ctx, "rows")
 	require.NoError(r.t, err)
-	begun, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: protocol.Reshape{Types: columns(r.t, column)}})
+	begun, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Name: "rows", Types: columns(r.t, column)})
 	require.NoError(r.t, err)
 	r.must(r.tables.AwaitRebuild(r.ctx, begun, func(*protocol.Rebuild) {}))
 	return fmt.Sprint("rows__old_", old.ID)

@@ -18,7 +18,7 @@ func (r *ingestRig) newTopic(name, value string) {
 }
 
 func (r *ingestRig) createPattern(topics, table string, from protocol.Place) error {
-	_, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topics: topics, Table: table}, From: from})
+	_, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "i", Topics: topics, Table: table, From: from})
 	return err
 }
 

@@ -25,7 +25,7 @@ import (
 
 func (r *ingestRig) startTableRebuild(shape protocol.Reshape) *protocol.Rebuild {
 	r.t.Helper()
-	started, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: shape})
+	started, err := r.tables.RebuildTable(r.ctx, protocol.RebuildTable{Name: "rows", Reshape: shape})
 	require.NoError(r.t, err)
 	return started
 }
@@ -67,7 +67,7 @@ func (r *ingestRig) awaitCleanup(offsets ...int) {
 }
 
 func withColumns(t *testing.T, text string) protocol.RebuildIngestion {
-	return protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: protocol.Reshape{Add: columns(t, text)}}}
+	return protocol.RebuildIngestion{Add: columns(t, text)}
 }
 
 func TestIngest_RebuildsOfBothKindsStoreEachRecordOnceThroughPowerCuts(t *testing.T) {
@@ -90,7 +90,7 @@ func TestIngest_RebuildsOfBothKindsStoreEachRecordOnceThroughPowerCuts(t *testin
 			var started *protocol.Rebuild
 			if round == 0 || round == 3 || round == 4 {
 				var err error
-				started, err = r.startRebuild(protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: shape}}, `{}`)
+				started, err = r.startRebuild(protocol.RebuildIngestion{Reshape: shape}, `{}`)
 				require.NoError(t, err)
 			} else {
 				started = r.startTableRebuild(shape)
@@ -165,7 +165,7 @@ func checkTimesAfterRefills(t *testing.T, options protocol.Options) {
 			if step == "copy" {
 				r.awaitRebuild(r.startTableRebuild(shape), protocol.RebuildDone)
 			} else {
-				r.rebuild(protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: shape}}, `{}`, protocol.RebuildDone)
+				r.rebuild(protocol.RebuildIngestion{Reshape: shape}, `{}`, protocol.RebuildDone)
 			}
 			require.Equal(t, want, r.commitTimes(key != nil), "round %d", round)
 		}
@@ -184,7 +184,7 @@ func TestIngest_ARebuildKeepsTheTimesOfChangeEvents(t *testing.T) {
 		}
 		times, rows := r.commitTimes(true), r.read("rows")
 		require.Len(t, times, 7)
-		r.rebuild(protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: protocol.Reshape{Buckets: 1}}}, `{}`, protocol.RebuildDone)
+		r.rebuild(protocol.RebuildIngestion{Buckets: 1}, `{}`, protocol.RebuildDone)
 		require.Equal(t, times, r.commitTimes(true))
 		require.ElementsMatch(t, rows, r.read("rows"))
 
@@ -425,7 +425,7 @@ func TestIngest_ARebuildStopsWhenItsTopicTurnsOutToHaveLostRecords(t *testing.T)
 			_, err := r.tables.DescribeIngestion(r.ctx, "rebuild@i")
 			return err == nil
 		}, patience, 10*time.Millisecond)
-		_, err = r.tables.ResumeIngestion(r.ctx, protocol.ResumeIngestion{Named: protocol.Named{Name: "i"}, From: &protocol.Place{}})
+		_, err = r.tables.ResumeIngestion(r.ctx, protocol.ResumeIngestion{Name: "i", From: &protocol.Place{}})
 		require.ErrorContains(t, err, "is being rebuilt")
 		r.resume(protocol.ResumeIngestion{})
 		require.Contains(t, r.awaitRebuild(started, protocol.RebuildStopped).Reason, "has lost records")
@@ -480,7 +480,7 @@ func TestIngest_ARebuildStopsIfItsNewKeyMergesRows(t *testing.T) {
 		ended := r.rebuild(protocol.RebuildIngestion{}, `{"options":{"primary_key":["n"]}}`, protocol.RebuildStopped)
 		require.Contains(t, ended.Reason, "would merge")
 		require.Len(t, ended.Findings, 1)
-		byN := protocol.RebuildTable{Named: protocol.Named{Name: "i"}, Reshape: protocol.Reshape{PrimaryKey: []string{"n"}}}
+		byN := protocol.RebuildTable{Name: "i", PrimaryKey: []string{"n"}}
 		check, err := r.tables.CheckIngestionRebuild(r.ctx, protocol.RebuildIngestion{RebuildTable: byN})
 		require.NoError(t, err)
 		require.Equal(t, ended.Findings, check.Findings)
@@ -496,7 +496,7 @@ func TestIngest_ADryRunNamesTheRecordsThatWouldStopTheRebuild(t *testing.T) {
 		r.produce(1, `{"k":3,"n":3}`, `{"k":4,"m":4}`)
 		r.caughtUp()
 		before := r.read("rows")
-		body := protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Named: protocol.Named{Name: "i"}, Reshape: protocol.Reshape{Drop: []string{"more"}}}}
+		body := protocol.RebuildIngestion{Name: "i", Drop: []string{"more"}}
 		check, err := r.tables.CheckIngestionRebuild(r.ctx, body)
 		require.NoError(t, err)
 		require.Empty(t, check.Reason, "a record that the old table lacks too stops nothing")
@@ -526,7 +526,7 @@ func TestIngest_ATableIsRebuiltOnlyIfItsIngestionCanGoOn(t *testing.T) {
 			`still have the field "cust"`:                      rename,
 			"they would come back":                             {Drop: []string{"_deleted_at"}},
 		} {
-			body := protocol.RebuildTable{Named: protocol.Named{Name: "rows"}, Reshape: shape}
+			body := protocol.RebuildTable{Name: "rows", Reshape: shape}
 			_, err := r.tables.CheckRebuild(r.ctx, body)
 			require.ErrorContains(t, err, reason)
 			_, err = r.tables.RebuildTable(r.ctx, body)
@@ -607,7 +607,7 @@ func TestIngest_ARebuildThatWouldLoseSoftDeletedRowsOfATruncationIsRefused(t *te
 		c.event("c", `"id":2`, "")
 		c.event("d", `"id":2`, "")
 		c.stored()
-		keepLast := protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: protocol.Reshape{Keep: "last"}}}
+		keepLast := protocol.RebuildIngestion{Keep: "last"}
 		_, err := r.startRebuild(keepLast, `{}`)
 		require.ErrorContains(t, err, "would lack 1 of the soft-deleted rows")
 

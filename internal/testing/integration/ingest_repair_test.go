@@ -22,7 +22,7 @@ import (
 )
 
 func (r *ingestRig) alter(settings string) error {
-	body := protocol.AlterIngestion{Named: protocol.Named{Name: "i"}}
+	body := protocol.AlterIngestion{Name: "i"}
 	require.NoError(r.t, json.Unmarshal([]byte(settings), &body.Set))
 	_, err := r.tables.AlterIngestion(r.ctx, body)
 	return err
@@ -186,7 +186,7 @@ func TestIngest_AnIngestionStartsWhereAGroupOrAListOfOffsetsSays(t *testing.T) {
 		r.produce(1, `{"n":10}`, `{"n":11}`)
 		r.must(r.admin.CommitOffsets(r.ctx, "sink", kadm.OffsetsList{{Topic: "t", Partition: 0, At: 2, LeaderEpoch: -1}}.Offsets()))
 		create := func(from protocol.Place) error {
-			_, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows"}, From: from})
+			_, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "i", Topic: "t", Table: "rows", From: from})
 			return err
 		}
 		for want, from := range map[string]protocol.Place{
@@ -250,7 +250,7 @@ func TestIngest_AReplayOverwritesNoRowOfAnotherIngestionAndNoneThatTheChangelogH
 		r.caughtUp()
 		r.must(r.admin.CreateTopic(r.ctx, 1, 1, nil, "u"))
 		require.NoError(t, r.kafka.ProduceSync(r.ctx, &kgo.Record{Topic: "u", Value: []byte(`{"k":"shared","n":2}`)}).FirstErr())
-		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "other", Topic: "u", Table: "rows", SharedKeys: true}}))
+		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "other", Topic: "u", Table: "rows", SharedKeys: true}))
 		require.Eventually(t, func() bool { return len(r.read("rows")) == 2 }, patience, 10*time.Millisecond)
 		for _, column := range []string{"n int16", "n int32"} { // what the first replay wrote does not hold back the second
 			r.widen(column)
@@ -297,7 +297,7 @@ func TestIngest_AReplayKnowsWhichChangesLeftTheChangelog(t *testing.T) {
 				r.caughtUp()
 				r.must(r.admin.CreateTopic(r.ctx, 1, 1, nil, "u"))
 				require.NoError(t, r.kafka.ProduceSync(r.ctx, &kgo.Record{Topic: "u", Value: []byte(`{"k":"shared","n":2}`)}).FirstErr())
-				r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "other", Topic: "u", Table: "rows", SharedKeys: true}}))
+				r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "other", Topic: "u", Table: "rows", SharedKeys: true}))
 				require.Eventually(t, func() bool { return len(r.read("rows")) == 2 }, patience, 10*time.Millisecond)
 				remove(r)
 				tick()

@@ -351,7 +351,7 @@ func TestIngest_AnIngestionHasTheCurrentRightsOfItsCreator(t *testing.T) {
 
 		r.deny("t", kadm.OpRead)
 		r.stopped(protocol.IngestionFailing, "")
-		_, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "other", Topic: "t", Table: "other"}})
+		_, err := r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "other", Topic: "t", Table: "other"})
 		require.Equal(t, codes.PermissionDenied, status.Code(err))
 	})
 }

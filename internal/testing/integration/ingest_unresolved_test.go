@@ -58,7 +58,7 @@ func TestIngest_UnresolvedRecordsOutliveANewStartAndAreCountedOnce(t *testing.T)
 			require.Equal(t, want, r.warnings())
 		}
 		require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
-		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows"}, From: end}))
+		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "i", Topic: "t", Table: "rows", From: end}))
 		require.Equal(t, want, r.warnings())
 		r.replay()
 		require.Equal(t, want, r.warnings())

@@ -175,7 +175,7 @@ func TestIngest_ARebuildRemembersEachDeleteAsLongAsTheTableDid(t *testing.T) {
 		store(`{"id":1,"v":1}`, `{"id":2,"v":5}`, `{"id":3,"v":5}`, `{"id":4,"v":5}`, "2=", "3=", "4=", `{"id":2,"v":4}`, `{"id":3,"v":4}`)
 		expire()
 		for range 2 {
-			r.rebuild(protocol.RebuildIngestion{RebuildTable: protocol.RebuildTable{Reshape: protocol.Reshape{Buckets: 1}}}, `{}`, protocol.RebuildDone)
+			r.rebuild(protocol.RebuildIngestion{Buckets: 1}, `{}`, protocol.RebuildDone)
 			require.Equal(t, []string{`{"id":1,"v":1}`}, r.read("rows"))
 		}
 		store(`{"id":4,"v":1}`)

@@ -87,7 +87,7 @@ func TestJobs_ALakeCountsItsMissingRowsAndFollowsARebuild(t *testing.T) {
 		sync()
 		expect("lake default.t running 0")
 
-		rebuild := protocol.RebuildTable{Named: protocol.Named{Name: "t"}}
+		rebuild := protocol.RebuildTable{Name: "t"}
 		rebuild.PrimaryKey = []string{"n"}
 		_, err = f.RebuildTable(f.ctx, rebuild)
 		require.NoError(t, err)

@@ -72,7 +72,7 @@ func TestPostgres_AStoppedLoadSurvivesAPurgeAndEndsWithTruncate(t *testing.T) {
 	const load = "insert into t values (1, 1), (2, 2), (3, 3), (4, 4), (5, 5), (6, 6)"
 	f.expect("insert into t values (1, 9223372036854775807)", "[]", load, "42000")
 
-	preview, err := f.CheckRemoval(f.ctx, protocol.CheckRemoval{Named: protocol.Named{Name: "t"}, Action: flightrpc.ActionPurgeTable})
+	preview, err := f.CheckRemoval(f.ctx, protocol.CheckRemoval{Name: "t", Action: flightrpc.ActionPurgeTable})
 	require.NoError(t, err)
 	require.Empty(t, preview.Tables)
 	purged, err := f.PurgeTable(f.ctx, "t")

@@ -25,7 +25,7 @@ var keyedByDay = protocol.Options{Buckets: 4, PartitionBy: []string{"day"}, Prim
 
 // addDays creates empty partitions, which costs far less than writing to them.
 func (f *tableFixture) addDays(from, to int) {
-	body := flightrpc.NamedPartitions{Named: protocol.Named{Name: "t"}}
+	body := flightrpc.NamedPartitions{Name: "t"}
 	for day := from; day < to; day++ {
 		body.Keys = append(body.Keys, fmt.Sprint("day=", day))
 	}

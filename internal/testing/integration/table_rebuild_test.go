@@ -19,7 +19,7 @@ import (
 
 func (f *tableFixture) rebuild(shape protocol.Reshape) *protocol.Rebuild {
 	f.t.Helper()
-	started, err := f.RebuildTable(f.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "t"}, Reshape: shape})
+	started, err := f.RebuildTable(f.ctx, protocol.RebuildTable{Name: "t", Reshape: shape})
 	require.NoError(f.t, err)
 	ended, err := f.AwaitRebuild(f.ctx, started, nil)
 	require.NoError(f.t, err)

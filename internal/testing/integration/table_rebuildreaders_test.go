@@ -125,7 +125,7 @@ func TestTable_AConsumerThatIsBehindReadsOnInTheOldTables(t *testing.T) {
 		var committed kadm.Offsets
 		committed.AddOffset(changelogOfT, 0, 3, -1)
 		require.Eventually(t, func() bool { return admin.CommitAllOffsets(f.ctx, "g", committed) == nil }, patience, poll)
-		_, err := f.CheckRebuild(f.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "t"}})
+		_, err := f.CheckRebuild(f.ctx, protocol.RebuildTable{Name: "t"})
 		require.NoError(t, err)
 
 		for k := 1; k <= 2; k++ { // no later changelog has these deletes

@@ -20,7 +20,7 @@ import (
 )
 
 func (f *tableFixture) countRows(topic string, selection flightrpc.Selection) (counted protocol.Counted) {
-	body, err := json.Marshal(flightrpc.CountRows{Named: protocol.Named{Name: "kafka." + topic}, Selection: selection})
+	body, err := json.Marshal(flightrpc.CountRows{Name: "kafka." + topic, Selection: selection})
 	require.NoError(f.t, err)
 	stream, err := f.plain.DoAction(f.ctx, &flight.Action{Type: flightrpc.ActionCountRows, Body: body})
 	require.NoError(f.t, err)

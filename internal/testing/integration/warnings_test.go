@@ -306,7 +306,7 @@ func TestWarnings_AColumnLacksValuesForAsLongAsItsRowsDo(t *testing.T) {
 		expect("after a rename and a rebuild", "k")
 
 		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{
-			IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows"}, From: protocol.Place{BeforeEnd: new(int64)},
+			Name: "i", Topic: "t", Table: "rows", From: protocol.Place{BeforeEnd: new(int64)},
 		}))
 		r.caughtUp()
 		expect("with another ingestion", "k")
@@ -354,7 +354,7 @@ func TestWarnings_NumbersThatAreKeptOrComparedAsTextAreAnnounced(t *testing.T) {
 		require.Contains(t, warningsOf(r.ctx, func(ctx context.Context) {
 			r.must(r.tables.AlterTable(ctx, "made", protocol.Alteration{Widen: columnsOf("n string")}))
 		}), `the numbers in column "n" are kept and compared as text`)
-		check, err := r.tables.CheckRebuild(r.ctx, protocol.RebuildTable{Named: protocol.Named{Name: "made"}, Reshape: protocol.Reshape{Types: columnsOf("m string")}})
+		check, err := r.tables.CheckRebuild(r.ctx, protocol.RebuildTable{Name: "made", Types: columnsOf("m string")})
 		require.NoError(t, err)
 		require.Contains(t, strings.Join(check.Notes, " "), `The numbers in column "m" are kept and compared as text`)
 
@@ -492,7 +492,7 @@ func TestJobs_LagCountsWhatWaitsBehindATransactionAndInFeedingJobs(t *testing.T)
 		r.produce(0, `{"id": 1}`)
 		r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"id"}}})
 		r.caughtUp()
-		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "next", Topic: "default.rows", Table: "copy"}}))
+		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "next", Topic: "default.rows", Table: "copy"}))
 		expect("ingestion i running 0\ningestion next running 0")
 
 		producer, err := newKafkaClient(kgo.SeedBrokers(r.Addr()), kgo.TransactionalID("slow"), kgo.TransactionTimeout(10*time.Minute))
@@ -532,7 +532,7 @@ func TestJobs_AnIngestionHasTheLagOfItsTopicsMirrorOrSaysWhyThatIsUnknown(t *tes
 	}
 	call(mirrorapi.Request{Action: mirrorapi.Create, Spec: mirrorapi.Spec{Servers: []string{source.Addr()}, Topics: "far", BytesPerSecond: 10}})
 	expect("mirror m running [1-4]")
-	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: protocol.IngestionSpec{Name: "i", Topic: "far", Table: "rows"}}))
+	r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "i", Topic: "far", Table: "rows"}))
 	r.await(func(i *protocol.Ingestion) bool {
 		return i.Records > 0 && i.Records < records && i.Records+i.Lag == records
 	})

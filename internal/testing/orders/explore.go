@@ -159,7 +159,7 @@ func (s *search) sample(first outcome, samples int, random *rand.Rand) {
 
 // shorten leaves out the faults that a failure does not need.
 func (s *search) shorten() {
-	for i := len(s.report.Schedule) - 1; i >= 0; i-- {
+	for i := range slices.Backward(s.report.Schedule) {
 		shorter := slices.Delete(slices.Clone(s.report.Schedule), i, i+1)
 		if w := run(s.t, s.scene, shorter); len(w.failures) > 0 && !w.hasDiverged() {
 			s.noteFailure(w)

@@ -54,7 +54,7 @@ func Upgrade(h Host, generation int32, members []ClassicMember) (*Group, error) 
 		if err := errors.Join(badSubscription, badAssignment); err != nil {
 			return nil, fmt.Errorf("member %s: %w", c.ID, err)
 		}
-		converted[i], reported[i] = Member{ID: c.ID, Subscription: s, Current: Current{Epoch: generation, Assigned: take(assigned)}}, owned
+		converted[i], reported[i] = Member{ID: c.ID, Subscription: s, Epoch: generation, Assigned: take(assigned)}, owned
 	}
 	for i, m := range converted {
 		// In the middle of a rebalance a cooperative member still owns what it reported when it joined.

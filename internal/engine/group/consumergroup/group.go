@@ -103,7 +103,7 @@ func (g *Group) Close() {
 }
 
 func (g *Group) newMember(id string) *member {
-	m := &member{Member: Member{ID: id}}
+	m := &member{ID: id}
 	m.session.Fire = func(int64) {
 		g.remove(m)
 		g.host.Expired()

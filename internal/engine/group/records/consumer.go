@@ -87,7 +87,7 @@ func appendPartitions(b []byte, partitions []cg.Partition, epochs cg.Owned) []by
 
 func decodeConsumer(kind cg.Kind, k *reader, value []byte) (coordinator.Record, error) {
 	const what = "ConsumerGroup"
-	record := coordinator.ConsumerRecord{Group: k.string(), Record: cg.Record{Kind: kind}}
+	record := coordinator.ConsumerRecord{Group: k.string(), Kind: kind}
 	if hasSecondKey(kind) {
 		record.Key = k.string()
 	}

@@ -59,7 +59,7 @@ func (s *shard) pass(ms int64) {
 }
 
 func beat(id string, epoch int32, topics ...string) sharegroup.Heartbeat {
-	return sharegroup.Heartbeat{ID: id, Member: sharegroup.Member{Epoch: epoch, Topics: topics}}
+	return sharegroup.Heartbeat{ID: id, Epoch: epoch, Topics: topics}
 }
 
 func TestAMemberGetsAllPartitionsAndANewEpochOnlyWhenTheyChange(t *testing.T) {

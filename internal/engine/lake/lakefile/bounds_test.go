@@ -6,12 +6,12 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"testing"
+	"uuid"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/extensions"
 	"github.com/apache/arrow-go/v18/arrow/memory"
-	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/lakefile"

@@ -8,9 +8,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+	"uuid"
 
 	"github.com/apache/iceberg-go"
-	"github.com/google/uuid"
 )
 
 // Change is what a round does to one bucket. It can be sent to another node as JSON.
@@ -183,7 +183,7 @@ func (c *commit) followSchema(def Definition) (err error) {
 	m.LastPartitionID = iceberg.PartitionDataIDStart + len(c.layout.partitions) - 1
 	switch {
 	case c.base.pointer == "":
-		m.UUID = uuid.NewString()
+		m.UUID = uuid.NewV4().String()
 	case m.CurrentSchemaID == c.layout.schema.ID:
 		return nil
 	case !c.base.rewritten && !c.base.emptied:

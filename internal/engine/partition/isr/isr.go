@@ -65,7 +65,7 @@ func (t *Tracker) Update(a Assignment) {
 	t.followers = slices.DeleteFunc(t.followers, func(f follower) bool { return !slices.Contains(a.Replicas, f.Node) })
 	for _, node := range a.Replicas {
 		if node != t.self && t.follower(node) == nil {
-			t.followers = append(t.followers, follower{Fetch: Fetch{Node: node, Offset: -1}, caughtUp: t.elected})
+			t.followers = append(t.followers, follower{Node: node, Offset: -1, caughtUp: t.elected})
 		}
 	}
 }

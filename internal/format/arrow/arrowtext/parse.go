@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -17,7 +18,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	"github.com/apache/arrow-go/v18/arrow/decimal256"
 	"github.com/apache/arrow-go/v18/arrow/float16"
-	"github.com/google/uuid"
 	half "github.com/x448/float16"
 )
 
@@ -171,7 +171,7 @@ func toBytes(t arrow.DataType) func(Style, string) ([]byte, error) {
 	var out []byte
 	fixed, _ := t.(*arrow.FixedSizeBinaryType)
 	return func(_ Style, s string) ([]byte, error) {
-		if fixed != nil && fixed.ByteWidth == len(uuid.Nil) && len(s) == uuidLength {
+		if fixed != nil && fixed.ByteWidth == len(uuid.UUID{}) && len(s) == uuidLength {
 			if id, err := uuid.Parse(s); err == nil {
 				return id[:], nil
 			}

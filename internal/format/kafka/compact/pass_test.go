@@ -18,7 +18,7 @@ import (
 // data builds a batch from words: "a" is a value of key a, "-a" its tombstone, and "_" a record without a key.
 func data(t *testing.T, o batch.BuilderOptions, words string) batch.Batch {
 	builder := batch.NewBuilder(o)
-	for _, word := range strings.Fields(words) {
+	for word := range strings.FieldsSeq(words) {
 		key, tombstone := strings.CutPrefix(word, "-")
 		switch {
 		case tombstone:

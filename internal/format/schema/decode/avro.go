@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
-	"github.com/google/uuid"
 	"github.com/twmb/avro"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"

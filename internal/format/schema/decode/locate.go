@@ -6,8 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 )
@@ -36,7 +35,7 @@ func (r reference) String() string {
 	switch {
 	case r.subject != "":
 		return fmt.Sprintf("subject %q", r.subject)
-	case r.guid != uuid.Nil:
+	case r.guid != uuid.Nil():
 		return "schema " + r.guid.String()
 	}
 	return fmt.Sprintf("schema %d", r.id)
@@ -49,7 +48,7 @@ func cutReference(data []byte) (ref reference, rest []byte, ok bool) {
 		return ref, data[5:], ref.id > 0
 	case len(data) > len(ref.guid) && data[0] == magicGUID:
 		ref.guid = uuid.UUID(data[1:])
-		return ref, data[1+len(ref.guid):], ref.guid != uuid.Nil
+		return ref, data[1+len(ref.guid):], ref.guid != uuid.Nil()
 	}
 	return ref, data, false
 }

@@ -7,8 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 	"github.com/tidemark-io/tidemark/internal/format/schema/wire"

@@ -6,8 +6,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 )
@@ -91,7 +90,7 @@ func Encode(v schema.Version) Schema {
 		Subject: v.Subject, Version: v.Version, ID: v.ID, Deleted: v.Deleted,
 		Type: v.Format, References: v.References, Metadata: v.Metadata, RuleSet: v.RuleSet, Text: v.Text,
 	}
-	if v.GUID != uuid.Nil {
+	if v.GUID != uuid.Nil() {
 		s.GUID = v.GUID.String()
 	}
 	return s
@@ -101,7 +100,7 @@ func Encode(v schema.Version) Schema {
 func (s Schema) Decode() (schema.Version, error) {
 	v := schema.Version{
 		Subject: s.Subject, Version: s.Version, ID: s.ID, Deleted: s.Deleted,
-		Definition: schema.Definition{Format: cmp.Or(s.Type, schema.Avro), Text: s.Text, References: s.References},
+		Format: cmp.Or(s.Type, schema.Avro), Text: s.Text, References: s.References,
 	}
 	var err error
 	if s.GUID != "" {

@@ -83,7 +83,7 @@ func (r *Router) Route(rows arrow.RecordBatch) ([]Group, error) {
 	r.turn = (r.turn + 1) % o.Buckets
 	hashed := len(o.BucketKey) > 0 && o.Buckets > 1
 	if !hashed && len(o.PartitionBy) == 0 {
-		return []Group{{Target: Target{Bucket: r.turn}, Rows: rows}}, nil
+		return []Group{{Bucket: r.turn, Rows: rows}}, nil
 	}
 	var (
 		groups []Group

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strconv"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
@@ -141,7 +141,7 @@ func appendBinary(dst []byte, text, subtype string) ([]byte, bool) {
 	switch {
 	case err == nil && subtype == "00":
 		return arrowtext.AppendJSONString(dst, text), true
-	case err == nil && subtype == "04" && len(data) == len(uuid.Nil):
+	case err == nil && subtype == "04" && len(data) == len(uuid.UUID{}):
 		return strconv.AppendQuote(dst, uuid.UUID(data).String()), true
 	}
 	return dst, false

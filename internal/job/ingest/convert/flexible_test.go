@@ -181,7 +181,7 @@ func TestMixedFirstValuesMakeTextAndLaterOnesLeaveTheTypeAlone(t *testing.T) {
 		f := newFilledTable(t, protocol.IngestionSpec{}).add(records[0])
 		first := f.columns()
 		require.Equal(t, first+", _rest string", f.add(records[1]).columns(), values)
-		require.Equal(t, []Misfits{{MisfitField: MisfitField{Path: "v"}, Values: 1}}, f.misfits)
+		require.Equal(t, []Misfits{{Path: "v", Values: 1}}, f.misfits)
 		f.requireRebuilds(records)
 	}
 	for _, text := range valuesOfV(`"14 Mar 2026"`, `"NaN"`, `""`) {
@@ -204,7 +204,7 @@ func TestAnOddValueNeitherDecidesATypeNorKeepsItFromWidening(t *testing.T) {
 	require.Equal(t, "v int64, _rest string", f.columns())
 	later := valuesOfV(`"-"`, `0.5`, `true`)
 	require.Equal(t, "v float64, _rest string", f.add(later...).columns())
-	require.Equal(t, []Misfits{{MisfitField: MisfitField{Path: "v"}, Values: 3}}, f.misfits)
+	require.Equal(t, []Misfits{{Path: "v", Values: 3}}, f.misfits)
 	f.requireRebuilds(append(records, later...))
 
 	keyed := newFilledTable(t, protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"v"}}}).add(records...)

@@ -11,7 +11,7 @@ import (
 func TestWhyARecordStays(t *testing.T) {
 	const stored = reason.Code("")
 	inPartition := func(partition int32, offset, timeMs int64) keyChanges {
-		return keyChanges{records: []recordChange{{Position: Position{Partition: partition, Offset: offset}, timeMs: timeMs}}}
+		return keyChanges{records: []recordChange{{Partition: partition, Offset: offset, timeMs: timeMs}}}
 	}
 	// Each case changes the record at offset 10 of partition 0, produced at 100, about whose key nothing else is known.
 	for name, c := range map[string]struct {
@@ -61,8 +61,8 @@ func TestWhyARecordStays(t *testing.T) {
 }
 
 func TestATextAloneGivesTheSameDecisionsAndCounts(t *testing.T) {
-	later := []keyChanges{{records: []recordChange{{Position: Position{Offset: 11}}}}}
-	elsewhere := []keyChanges{{records: []recordChange{{Position: Position{Partition: 1}, timeMs: 1}}}}
+	later := []keyChanges{{records: []recordChange{{Offset: 11}}}}
+	elsewhere := []keyChanges{{records: []recordChange{{Partition: 1, timeMs: 1}}}}
 	for _, f := range []facts{
 		{},
 		{nextOffset: 1, truncation: &Position{Offset: 1}},

@@ -114,7 +114,7 @@ func (m *model) replayAndCheck() {
 	}
 	var logged []int64
 	var changes, upsertsThatLeft int64
-	m.scan(flightrpc.Scan{Selection: flightrpc.Selection{Offset: new(int64)}, MarkSource: true}, func(_, id int64, change byte, source uint64) {
+	m.scan(flightrpc.Scan{Offset: new(int64), MarkSource: true}, func(_, id int64, change byte, source uint64) {
 		if change == arrowbatch.UpdateBefore {
 			return
 		}

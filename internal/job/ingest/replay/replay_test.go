@@ -110,7 +110,7 @@ func TestAnErrorsTableOfAnEarlierReleaseGainsCodes(t *testing.T) {
 		require.Equal(t, map[*event]reason.Reason{old: {Code: reason.DoesNotFit, Text: "too wide"}, coded: unknown}, r.kept(r.state.Run))
 
 		// A user's change of the table stops neither writes nor replays.
-		drop := flightrpc.AlterTable{Named: protocol.Named{Name: "t_errors"}, Alteration: protocol.Alteration{Drop: []string{codeColumn}}}
+		drop := flightrpc.AlterTable{Name: "t_errors", Drop: []string{codeColumn}}
 		_, err = r.errors.Tables.DDL.AlterTable(r.ctx, drop)
 		require.NoError(t, err)
 		r.produce(0, event{key: 3, width: 2})
@@ -125,7 +125,7 @@ func TestAConditionalWriteNeedsASourceAndAPrimaryKey(t *testing.T) {
 			e := r.produce(0, event{key: 1, width: 1})
 			w, err := r.errors.Tables.Writes.OpenWriter(r.ctx, flightrpc.Put{Op: flightrpc.OpAppend, Bucket: new(r.bucket())}, rowSchema, tableservice.WriterOptions{})
 			require.NoError(t, err)
-			refusals := []error{w.Write(r.ctx, tableservice.Input{Rows: r.rowsOf([]*event{e}), PutBatch: flightrpc.PutBatch{UnchangedSince: new(int64)}})}
+			refusals := []error{w.Write(r.ctx, tableservice.Input{Rows: r.rowsOf([]*event{e}), UnchangedSince: new(int64)})}
 			_ = w.Close() // it may repeat the refusal
 			if !r.table.Keyed() {
 				refusals = append(refusals, r.append(r.ctx, ingestionSource, []*event{e}, new(int64)))

@@ -124,7 +124,7 @@ func (e ErrorsTable) open(ctx context.Context, name string, batch arrow.RecordBa
 		return nil, err
 	}
 	added := arrow.NewSchema([]arrow.Field{{Name: codeColumn, Type: arrow.BinaryTypes.String, Nullable: true}}, nil)
-	_, err = e.Tables.DDL.AlterTable(auth.WithoutSession(ctx), flightrpc.AlterTable{Named: named, Alteration: protocol.Alteration{Add: protocol.Schema{Schema: added}}})
+	_, err = e.Tables.DDL.AlterTable(auth.WithoutSession(ctx), flightrpc.AlterTable{Named: named, Add: protocol.Schema{Schema: added}})
 	if err != nil && tableservice.KindOf(err) != tableservice.Invalid { // another writer may have been first
 		return nil, err
 	}

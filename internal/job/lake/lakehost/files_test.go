@@ -18,7 +18,7 @@ import (
 
 func (r *rig) planFiles() flightrpc.FilePlan {
 	r.Helper()
-	plan, err := r.Lakes.PlanFiles(r.ctx, flightrpc.PlanFiles{OnLake: flightrpc.OnLake{Named: tableT}})
+	plan, err := r.Lakes.PlanFiles(r.ctx, flightrpc.PlanFiles{Named: tableT})
 	require.NoError(r, err)
 	return plan
 }
@@ -135,7 +135,7 @@ func TestFilesStayWhileAClientHoldsThemAndOthersGo(t *testing.T) {
 		r.write("[1,1]")
 		r.sync()
 		plan := r.planFiles()
-		hold := flightrpc.HoldFiles{OnLake: flightrpc.OnLake{Named: tableT}, Version: plan.Version}
+		hold := flightrpc.HoldFiles{Named: tableT, Version: plan.Version}
 		for _, row := range []string{"[2,1]", "[3,1]", "[4,1]"} { // each replaces the only file
 			r.write(row)
 			r.pass(tableservice.FileHold / 2)

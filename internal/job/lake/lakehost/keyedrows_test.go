@@ -73,7 +73,7 @@ func (r *rig) sortedRows() string {
 }
 
 func (r *rig) repairError() error {
-	_, err := r.Lakes.RepairTable(r.ctx, flightrpc.RepairTable{OnLake: flightrpc.OnLake{Named: tableT}, Execute: true})
+	_, err := r.Lakes.RepairTable(r.ctx, flightrpc.RepairTable{Named: tableT, Execute: true})
 	return err
 }
 

@@ -35,7 +35,7 @@ func (r *rig) check(deep bool) string {
 
 func (r *rig) repair(execute bool) protocol.Repair {
 	r.Helper()
-	result, err := r.Lakes.RepairTable(r.ctx, flightrpc.RepairTable{OnLake: flightrpc.OnLake{Named: tableT}, Execute: execute})
+	result, err := r.Lakes.RepairTable(r.ctx, flightrpc.RepairTable{Named: tableT, Execute: execute})
 	require.NoError(r, err)
 	return result
 }
@@ -275,7 +275,7 @@ func TestARepairGivesNothingUpWhileTheStoreFails(t *testing.T) {
 			}
 			return faultstore.Fault{}
 		})
-		_, err := r.Lakes.RepairTable(r.ctx, flightrpc.RepairTable{OnLake: flightrpc.OnLake{Named: tableT}, Execute: true})
+		_, err := r.Lakes.RepairTable(r.ctx, flightrpc.RepairTable{Named: tableT, Execute: true})
 		require.ErrorIs(r, err, objstore.ErrDenied)
 		r.store.SetInjector(nil)
 		require.Equal(r, "[1,1]", r.all())

@@ -45,7 +45,7 @@ func (r *rig) rowsByPosition(plan flightrpc.FilePlan) (rows []string) {
 		}
 	}
 	last := map[string][]string{}
-	for _, change := range strings.Fields(r.tailOf(plan)) {
+	for change := range strings.FieldsSeq(r.tailOf(plan)) {
 		fields := strings.Split(strings.Trim(change, "[]"), ",")
 		last[fields[1]] = fields
 	}

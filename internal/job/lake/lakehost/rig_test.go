@@ -248,7 +248,7 @@ func (r *rig) storedBatches() (batches []string) {
 }
 
 func (r *rig) trim(offset int64) {
-	state, err := r.Buckets.Trim(r.ctx, flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: r.plan(flightrpc.Selection{}).Table.Buckets[0].Bucket}, Offset: offset})
+	state, err := r.Buckets.Trim(r.ctx, flightrpc.Trim{Bucket: r.plan(flightrpc.Selection{}).Table.Buckets[0].Bucket, Offset: offset})
 	require.NoError(r, err)
 	require.Equal(r, offset, state.LogStart)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 func TestALogIsPromotedOnlyIfItHasAllThatTheSourceHas(t *testing.T) {
-	equal := mirrorapi.Partition{State: mirrorapi.Mirroring, End: 10, SourceEnd: 10, Progress: mirrorapi.Progress{Copied: 8}}
+	equal := mirrorapi.Partition{State: mirrorapi.Mirroring, End: 10, SourceEnd: 10, Copied: 8}
 	for want, change := range map[string]func(*mirrorapi.Partition){
 		"the lag is 3":               func(p *mirrorapi.Partition) { p.End = 7 },
 		"still write":                func(p *mirrorapi.Partition) { p.End = 11 },
@@ -90,7 +90,7 @@ func TestARefusedSchemaHoldsUpItsTopicAndOthersOnlyIfTheyCouldMisreadRecords(t *
 func TestATopicThatTheSourceHasCreatedAgainIsNotPromoted(t *testing.T) {
 	p := &pass{source: sourceTopics{"orders": {TopicID: [16]byte{2}}}}
 	copyOf := func(id [16]byte) *mirrorstate.Topic {
-		return &mirrorstate.Topic{Record: mirrorstate.Record{Name: "orders"}, SourceID: id}
+		return &mirrorstate.Topic{Name: "orders", SourceID: id}
 	}
 	require.True(t, p.checkContinues(copyOf([16]byte{2})))
 	require.True(t, p.checkContinues(copyOf([16]byte{})), "the source had no topic ids before its upgrade")

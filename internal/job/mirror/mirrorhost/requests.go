@@ -117,7 +117,7 @@ func (h *Host) create(ctx context.Context, req *mirrorapi.Request) (*mirrorapi.R
 	if err != nil {
 		return nil, err
 	}
-	m := &mirrorstate.Mirror{Record: mirrorstate.Record{Name: req.Name}, Spec: req.Spec}
+	m := &mirrorstate.Mirror{Name: req.Name, Spec: req.Spec}
 	source, err := h.setSource(ctx, m, req.Secrets)
 	if err != nil {
 		return nil, err

@@ -231,7 +231,7 @@ func (p *pass) createTopic(ctx context.Context, source *kmsg.MetadataResponseTop
 		return fmt.Errorf("the source's leader epoch %d leaves no room for those of this cluster", epoch)
 	}
 	record := &mirrorstate.Topic{
-		Record: mirrorstate.Record{Name: *source.Topic}, Mirror: p.conn.mirror.Name, ID: meta.TopicID(logdir.NewUUID()), SourceID: source.TopicID,
+		Name: *source.Topic, Mirror: p.conn.mirror.Name, ID: meta.TopicID(logdir.NewUUID()), SourceID: source.TopicID,
 		State: partition.Mirroring, FirstEpoch: epoch + epochMargin,
 	}
 	// A partition without a leader there gets no end, and then pauses if its first copy is overtaken.

@@ -168,8 +168,8 @@ func (p *pass) exportedUsers(ctx context.Context) (map[string]user, error) {
 	var credentials []auth.Credential
 	for _, exported := range resp.Users.Credentials {
 		c := auth.Credential{
-			CredentialID: auth.CredentialID{User: exported.User, Mechanism: auth.SCRAM(exported.Mechanism)},
-			Iterations:   exported.Iterations, Salt: exported.Salt, StoredKey: exported.StoredKey, ServerKey: exported.ServerKey,
+			User: exported.User, Mechanism: auth.SCRAM(exported.Mechanism),
+			Iterations: exported.Iterations, Salt: exported.Salt, StoredKey: exported.StoredKey, ServerKey: exported.ServerKey,
 		}
 		if err := c.Validate(); err != nil {
 			return nil, fmt.Errorf("user %.100q: %w", c.User, err)

@@ -23,7 +23,7 @@ func TestOrphansAreLookedForOnlyAfterAChangeThatCanMakeOne(t *testing.T) {
 	require.False(t, mayOrphan(meta.CreateTopic{ID: meta.TopicID{1, 2}, Name: "t", Partitions: 1}))
 	require.True(t, mayOrphan(meta.DeleteTopic{ID: meta.TopicID{1, 2}}))
 
-	mirror := Mirror{Record: Record{Name: "m"}}
+	mirror := Mirror{Name: "m"}
 	require.NoError(t, mirror.Save(t.Context(), log))
 	withMirror := log.View()
 	require.True(t, mayOrphan(meta.DeleteKv{Key: mirrorPrefix + "m"}))

@@ -12,7 +12,7 @@ import (
 )
 
 func TestCredentialsOpenOnlyWithTheirKeyAndForTheirSource(t *testing.T) {
-	m := &Mirror{Record: Record{Name: "prod"}, Spec: mirrorapi.Spec{Servers: []string{"kafka1:9092"}}}
+	m := &Mirror{Name: "prod", Spec: mirrorapi.Spec{Servers: []string{"kafka1:9092"}}}
 	secrets := &mirrorapi.Secrets{User: "reader", Password: "correct horse"}
 	require.NoError(t, m.SetSecrets(secrets, func() (string, error) { return "key", nil }))
 	stored, err := json.Marshal(m)

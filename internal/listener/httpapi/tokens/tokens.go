@@ -171,8 +171,8 @@ func (s *Service) countOf(creator string) (count int) {
 
 func (s *Service) describe(t *policy.Token) protocol.Token {
 	described := protocol.Token{
-		TokenSpec: protocol.TokenSpec{Name: t.Name, Write: t.Write, Read: t.Read, Webhook: t.Webhook},
-		Creator:   t.Creator, CreatedMs: t.CreatedMs, ExpiresMs: t.ExpiresMs,
+		Name: t.Name, Write: t.Write, Read: t.Read, Webhook: t.Webhook,
+		Creator: t.Creator, CreatedMs: t.CreatedMs, ExpiresMs: t.ExpiresMs,
 	}
 	if err := s.Security.CheckToken(t); err != nil {
 		described.Invalid = err.Error()

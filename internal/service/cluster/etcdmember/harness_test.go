@@ -65,7 +65,7 @@ func (b *logBuffer) String() string {
 func newCertificates(t *testing.T) (Options, *tls.Config) {
 	dir := t.TempDir()
 	_, err := clusterfiles.Init(clusterfiles.Options{
-		Dir: dir, Nodes: []string{"127.0.0.1"}, Certificates: clusterfiles.Certificates{Now: time.Now(), Lifetime: 1000 * time.Hour},
+		Dir: dir, Nodes: []string{"127.0.0.1"}, Now: time.Now(), Lifetime: 1000 * time.Hour,
 	})
 	require.NoError(t, err)
 	cert := filepath.Join(dir, "127.0.0.1", "etcd.pem")

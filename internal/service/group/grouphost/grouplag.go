@@ -91,7 +91,7 @@ type commit struct {
 }
 
 func newCommit(group int, topic string, partition int32, offset int64) *commit {
-	return &commit{Position: lag.Position{Partition: lag.Partition{Topic: topic, Index: partition}, Committed: offset, Lag: -1}, group: group}
+	return &commit{Topic: topic, Index: partition, Committed: offset, Lag: -1, group: group}
 }
 
 func appendShareCommits(commits []*commit, group int, offsets []sharegroup.Offset) []*commit {

@@ -280,7 +280,7 @@ func positionOf(key []byte) string {
 	decoded, _ := records.Decode(key, nil) // the shard reports what cannot be read
 	if r, isShare := decoded.(coordinator.ShareRecord); isShare && r.Kind == sharegroup.PageKind {
 		key, _, _ = records.Encode(coordinator.ShareRecord{ // it was decoded from the same fields
-			Group: r.Group, Record: sharegroup.Record{Kind: sharegroup.PositionKind, Partition: r.Partition},
+			Group: r.Group, Kind: sharegroup.PositionKind, Partition: r.Partition,
 		})
 	}
 	return string(key)

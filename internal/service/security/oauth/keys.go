@@ -189,7 +189,7 @@ func parseKey(raw json.RawMessage) (key signingKey, err error) {
 	}
 	if err != nil {
 		id, _ := fields["kid"].(string)
-		return signingKey{JSONWebKey: jose.JSONWebKey{KeyID: id}}, err
+		return signingKey{KeyID: id}, err
 	}
 	key.thumbprint = string(thumbprint)
 	return key, nil

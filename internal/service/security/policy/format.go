@@ -115,8 +115,8 @@ func (r credentialRecord) validate() error { return r.credential().Validate() }
 
 func (r credentialRecord) credential() auth.Credential {
 	return auth.Credential{
-		CredentialID: auth.CredentialID{User: r.User, Mechanism: r.Mechanism},
-		Iterations:   r.Iterations, Salt: r.Salt, StoredKey: r.StoredKey, ServerKey: r.ServerKey,
+		User: r.User, Mechanism: r.Mechanism,
+		Iterations: r.Iterations, Salt: r.Salt, StoredKey: r.StoredKey, ServerKey: r.ServerKey,
 	}
 }
 

@@ -18,7 +18,7 @@ var update = flag.Bool("update", false, "rewrite the golden file")
 
 func TestKeysAndValuesMatchTheGoldenFile(t *testing.T) {
 	var b batch
-	credential := auth.Credential{CredentialID: auth.CredentialID{User: "a", Mechanism: auth.SHA256}, Iterations: 4096, Salt: []byte("salt")}
+	credential := auth.Credential{User: "a", Mechanism: auth.SHA256, Iterations: 4096, Salt: []byte("salt")}
 	b.add(auth.Change{
 		CreateACLs:     []auth.ACL{auth.ACL(aclRecord{auth.TopicResource, "t<ü>", auth.Prefixed, "User:a", "*", auth.Read, auth.Allow})},
 		SetCredentials: []auth.Credential{credential.WithSaltedPassword([]byte("salted"))},

@@ -26,7 +26,7 @@ func newSCRAM(mechanism auth.SCRAM, v Verifier) Exchange {
 		c := v.Credential(auth.CredentialID{User: user, Mechanism: mechanism})
 		s.credential = c
 		return scram.StoredCredentials{
-			KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: c.Iterations}, StoredKey: c.StoredKey, ServerKey: c.ServerKey,
+			Salt: string(c.Salt), Iters: c.Iterations, StoredKey: c.StoredKey, ServerKey: c.ServerKey,
 		}, nil
 	})
 	s.conversation = server.NewConversation()

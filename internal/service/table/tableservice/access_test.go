@@ -45,7 +45,7 @@ func TestAWriterAddsColumnsOnlyAfterSomeoneWhoMayAlterAllowsIt(t *testing.T) {
 			return err
 		}
 		allow := func(ctx context.Context) error {
-			_, err := r.DDL.AlterTable(ctx, flightrpc.AlterTable{Named: tableT, Alteration: protocol.Alteration{AddColumns: new(true)}})
+			_, err := r.DDL.AlterTable(ctx, flightrpc.AlterTable{Named: tableT, AddColumns: new(true)})
 			return err
 		}
 		require.Equal(t, Invalid, KindOf(add(r.with(auth.Write))))
@@ -66,7 +66,7 @@ func TestAWriterAddsColumnsOnlyAfterSomeoneWhoMayAlterAllowsIt(t *testing.T) {
 		table, err = r.Catalog.DescribeTable(reader, tableT)
 		require.NoError(t, err)
 		require.True(t, table.Schema().HasField("more"))
-		_, err = r.DDL.AlterTable(r.with(auth.Write), flightrpc.AlterTable{Named: tableT, Alteration: protocol.Alteration{Drop: []string{"more"}}})
+		_, err = r.DDL.AlterTable(r.with(auth.Write), flightrpc.AlterTable{Named: tableT, Drop: []string{"more"}})
 		require.Equal(t, Denied, KindOf(err))
 	})
 }
@@ -80,7 +80,7 @@ func TestATypedTopicHasTheRightsOfItsTopic(t *testing.T) {
 func TestTrimmingNeedsDeleteAndCountingNeedsRead(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		r.write(r.tableWriter(), "[1,1] [1,2]")
-		trim := flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: r.firstBucket()}, Offset: 1}
+		trim := flightrpc.Trim{Bucket: r.firstBucket(), Offset: 1}
 		_, err := r.Buckets.Trim(r.with(auth.Read, auth.Write, auth.Alter), trim)
 		require.Equal(t, Denied, KindOf(err))
 		_, err = r.Buckets.Trim(r.with(auth.Delete), trim)

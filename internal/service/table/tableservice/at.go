@@ -41,7 +41,7 @@ func (s *Plans) CaptureOffsets(ctx context.Context, body flightrpc.OnTables) (Ca
 	}
 	getters := s.hooks.CaptureOffsets.All()
 	if len(tables) == 0 || len(getters) == 0 {
-		return CaptureOffsets{CaptureOffsets: flightrpc.CaptureOffsets{Tables: map[string][]protocol.BucketOffset{}}}, nil
+		return CaptureOffsets{Tables: map[string][]protocol.BucketOffset{}}, nil
 	}
 	offsets, err := getters[0](ctx, tables, body.Forwarded)
 	offsets.OutOfStep = slices.DeleteFunc(offsets.OutOfStep, func(name string) bool { return !s.access.May(ctx, auth.Read, name) })

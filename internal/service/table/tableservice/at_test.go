@@ -134,7 +134,7 @@ func TestEarlierRowsThatCannotBeKnownAreAnError(t *testing.T) {
 		require.Equal(t, Exhausted, KindOf(err))
 		r.Scans.maxUndoBytes = limit
 
-		_, err = r.Buckets.Trim(r.ctx, flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: at[0].Bucket}, Offset: r.ends()[0].Offset})
+		_, err = r.Buckets.Trim(r.ctx, flightrpc.Trim{Bucket: at[0].Bucket, Offset: r.ends()[0].Offset})
 		require.NoError(t, err)
 		_, err = r.countAt(flightrpc.Selection{At: at})
 		require.ErrorContains(t, err, "no longer reaches back")

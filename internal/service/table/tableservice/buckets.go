@@ -60,7 +60,7 @@ const heldEndKind = "held_end"
 
 // HeldEnd is [Transactional.HeldEnd] for a partition that any node leads. It is 0 if that node's release cannot tell.
 func (s *Buckets) HeldEnd(ctx context.Context, b protocol.Bucket) (int64, error) {
-	body := flightrpc.ListOffsets{OnBucket: flightrpc.OnBucket{Bucket: b}, Spec: flightrpc.OffsetSpec{Kind: heldEndKind}}
+	body := flightrpc.ListOffsets{Bucket: b, Spec: flightrpc.OffsetSpec{Kind: heldEndKind}}
 	result, err := callLeader(ctx, s.nodes, b, flightrpc.ActionListOffsets, body, s.ListOffsets)
 	if err != nil && KindOf(err) == Invalid {
 		return 0, nil
@@ -242,7 +242,7 @@ func (s *Buckets) SealBucket(ctx context.Context, body flightrpc.SealBucket) (fl
 
 // SealAtLeader is [Buckets.SealBucket] for a bucket that any node leads.
 func (s *Buckets) SealAtLeader(ctx context.Context, id meta.BucketID, closes bool) (flightrpc.SealedBucket, error) {
-	body := flightrpc.SealBucket{OnBucket: flightrpc.OnBucket{Bucket: WireBucket(id)}, Close: closes}
+	body := flightrpc.SealBucket{Bucket: WireBucket(id), Close: closes}
 	return callLeader(ctx, s.nodes, body.Bucket, flightrpc.ActionSealBucket, body, s.SealBucket)
 }
 
@@ -292,6 +292,6 @@ func (s *Buckets) WriteLake(ctx context.Context, body flightrpc.WriteLake) (json
 
 // WriteLakeAtLeader is [Buckets.WriteLake] for a bucket that any node leads.
 func (s *Buckets) WriteLakeAtLeader(ctx context.Context, id meta.BucketID, task json.RawMessage) (json.RawMessage, error) {
-	body := flightrpc.WriteLake{OnBucket: flightrpc.OnBucket{Bucket: WireBucket(id)}, Task: task}
+	body := flightrpc.WriteLake{Bucket: WireBucket(id), Task: task}
 	return callLeader(ctx, s.nodes, body.Bucket, flightrpc.ActionWriteLake, body, s.WriteLake)
 }

@@ -69,7 +69,7 @@ func (s *Writes) DraftOf(ctx context.Context, command flightrpc.Put, schema *arr
 	if _, err := s.access.table(ctx, command.Op, name); !errors.Is(err, tablecatalog.ErrNotFound) {
 		return nil, err
 	}
-	return s.OpenDraft(ctx, protocol.CreateTable{Named: protocol.Named{Name: name}, Schema: protocol.Schema{Schema: schema}}, schema)
+	return s.OpenDraft(ctx, protocol.CreateTable{Name: name, Schema: protocol.Schema{Schema: schema}}, schema)
 }
 
 // Check returns the error that the table would give if rows were its first batch.

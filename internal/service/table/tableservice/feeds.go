@@ -316,7 +316,7 @@ func (s *Feeds) Upstream(ctx context.Context, names []string) jobapi.Status {
 			}
 		}
 	}
-	sum := jobapi.Status{Lag: jobapi.Lag{Records: new(int64(0))}}
+	sum := jobapi.Status{Records: new(int64(0))}
 	for _, l := range slices.Backward(links) { // in the direction in which rows move, so that none is missed
 		for _, feed := range l.feeds {
 			sum.Lag = sum.Plus(feed.Lag(auth.WithoutSession(ctx)))

@@ -23,7 +23,7 @@ func TestALateBatchGoesToThePartitionThatHasItsKeyNow(t *testing.T) {
 				return w
 			}
 			send := func(w *Writer, sequence int32, rows string) error {
-				return w.Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, rows), PutBatch: flightrpc.PutBatch{Sequence: &sequence}})
+				return w.Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, rows), Sequence: &sequence})
 			}
 			w := open()
 			require.NoError(t, send(w, 0, "[1,1]")) // in flight during the drop

@@ -52,7 +52,7 @@ func TestABucketRefusesTheRowsOfAnotherPartition(t *testing.T) {
 func TestAnOpenWriterFailsAtAValueOfADroppedColumn(t *testing.T) {
 	run(t, protocol.Options{}, func(t *testing.T, r *rig) {
 		w := r.writer(flightrpc.Put{Op: flightrpc.OpAppend, Bucket: new(r.firstBucket())})
-		_, err := r.DDL.AlterTable(r.ctx, flightrpc.AlterTable{Named: tableT, Alteration: protocol.Alteration{Drop: []string{"n"}}})
+		_, err := r.DDL.AlterTable(r.ctx, flightrpc.AlterTable{Named: tableT, Drop: []string{"n"}})
 		require.NoError(t, err)
 		r.write(w, "[1,null]")
 		require.Equal(t, Aborted, KindOf(w.Write(r.ctx, Input{Rows: arrowtest.Rows(t, dayAndN, "[2,7]")})))
@@ -86,7 +86,7 @@ func TestASwapLeavesNoIngestedNameWithoutAJob(t *testing.T) {
 			require.NoError(t, err)
 		}
 		swap := func(name, other string) error {
-			return r.DDL.SwapTables(r.ctx, flightrpc.RenameTable{Named: protocol.Named{Name: name}, To: other})
+			return r.DDL.SwapTables(r.ctx, flightrpc.RenameTable{Name: name, To: other})
 		}
 		require.ErrorContains(t, swap("t", "copy"), `an ingestion fills table "default.t"`)
 		require.ErrorContains(t, swap("copy", "t"), `an ingestion fills table "default.t"`)
@@ -110,7 +110,7 @@ func TestACountThatBeginsBeforeTheFirstCopyEndsIsRefused(t *testing.T) {
 				return []Problem{{Message: "it lacks rows", Pause: "pause"}}
 			}}}
 		})
-		count := flightrpc.CountRows{Named: tableT, Selection: flightrpc.Selection{Filter: "n > 0"}}
+		count := flightrpc.CountRows{Named: tableT, Filter: "n > 0"}
 		_, err := r.Plans.CountRows(r.ctx, count)
 		require.ErrorContains(t, err, "it lacks rows")
 		counted, err := r.Plans.CountRows(WithStaleReads(r.ctx), count)

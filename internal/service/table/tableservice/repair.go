@@ -76,7 +76,7 @@ func (s *Lakes) repairSnapshots(ctx context.Context, t *tablecatalog.Table, body
 		for n := range partition.Buckets() {
 			bucket := WireBucket(meta.BucketID{Table: t.ID, Partition: partition.ID, Bucket: n})
 			calls.Go(func() error {
-				part, err := s.repairAtLeader(ctx, flightrpc.RepairBucket{OnBucket: flightrpc.OnBucket{Bucket: bucket}, Execute: body.Execute, Quick: body.Quick})
+				part, err := s.repairAtLeader(ctx, flightrpc.RepairBucket{Bucket: bucket, Execute: body.Execute, Quick: body.Quick})
 				if err != nil && !s.access.partitionGone(ctx, bucket, err) {
 					return fmt.Errorf("%s%w", placeOf(t, bucket), err)
 				}

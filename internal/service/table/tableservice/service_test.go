@@ -192,7 +192,7 @@ func TestATicketGivesItsRowsOrFails(t *testing.T) {
 		beyond := ticket
 		beyond.To = new(int64(4))
 		require.Equal(t, OutOfRange, KindOf(r.Scans.Scan(r.ctx, beyond, &collected{})))
-		_, err := r.Buckets.Trim(r.ctx, flightrpc.Trim{OnBucket: flightrpc.OnBucket{Bucket: ticket.Bucket}, Offset: 1})
+		_, err := r.Buckets.Trim(r.ctx, flightrpc.Trim{Bucket: ticket.Bucket, Offset: 1})
 		require.NoError(t, err)
 		require.Equal(t, OutOfRange, KindOf(r.Scans.Scan(r.ctx, ticket, &collected{})))
 		r.drop("day=1")

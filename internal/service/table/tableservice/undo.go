@@ -92,7 +92,7 @@ func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
 	}
 	changes := flightrpc.Scan{
 		Op: flightrpc.OpScan, Bucket: sc.ticket.Bucket, SchemaID: &version.ID, Pinned: true, Merge: true, MaxBytes: -1, SkipRetractions: true,
-		Selection: flightrpc.Selection{Offset: &from, To: &to, Columns: columns, Changes: true},
+		Offset: &from, To: &to, Columns: columns, Changes: true,
 	}
 	err = sc.findClientDeletes(ctx, changes)
 	if err == nil {

@@ -60,7 +60,7 @@ func (s *Buckets) EnsureInDataStore(ctx context.Context, tables ...meta.TableID)
 }
 
 func (s *Buckets) uploadAtLeader(ctx context.Context, id meta.BucketID) error {
-	body := flightrpc.ListOffsets{OnBucket: flightrpc.OnBucket{Bucket: WireBucket(id)}, Spec: flightrpc.OffsetSpec{Kind: uploadedKind}}
+	body := flightrpc.ListOffsets{Bucket: WireBucket(id), Spec: flightrpc.OffsetSpec{Kind: uploadedKind}}
 	_, err := callLeader(ctx, s.nodes, body.Bucket, flightrpc.ActionListOffsets, body, s.ListOffsets)
 	if _, exists := s.meta.View().Bucket(id); !exists || errors.Is(err, tablecatalog.ErrNotFound) {
 		return nil

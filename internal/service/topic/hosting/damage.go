@@ -76,8 +76,7 @@ func (p *partitions) damaged() []string {
 	var names []string
 	for _, h := range p.topics {
 		for i, err := range h.errs {
-			var damaged *DamagedError
-			if errors.As(err, &damaged) {
+			if _, ok := errors.AsType[*DamagedError](err); ok {
 				names = append(names, fmt.Sprintf("%s-%d", h.name, i))
 			}
 		}

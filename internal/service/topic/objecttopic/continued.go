@@ -261,7 +261,7 @@ func (c *continued) scan(ctx context.Context, s span, from int64, maxBytes int) 
 		out.schema = describeReplaced(t, present)
 		ticket := flightrpc.Scan{
 			Op: flightrpc.OpScan, Bucket: tableservice.WireBucket(s.bucket), SchemaID: new(t.Newest().ID), MaxBytes: int64(maxBytes), Forward: true,
-			Selection: flightrpc.Selection{Offset: new(from - s.base), To: new(min(s.end-s.base, state.HighWatermark))},
+			Offset: new(from - s.base), To: new(min(s.end-s.base, state.HighWatermark)),
 		}
 		ticket.WithDropped = out.schema.shown != nil && c.host.o.Meta.View().Level() >= meta.LevelRelease0110 // which out removes
 		var rows tableservice.Output = out

@@ -34,7 +34,7 @@ type remote struct {
 }
 
 func newRemote(l *link, t *backend.Topic, id backend.PartitionID) *remote {
-	p := &remote{term: term{id: id, epoch: t.Partitions[id.Index].LeaderEpoch}, link: l, answered: make(chan struct{})}
+	p := &remote{id: id, epoch: t.Partitions[id.Index].LeaderEpoch, link: l, answered: make(chan struct{})}
 	p.answer = sync.OnceFunc(func() { close(p.answered) })
 	p.position.Store(&unknown)
 	config := t.Config

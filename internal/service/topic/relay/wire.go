@@ -202,7 +202,7 @@ func decodeLocations(b []byte, reads int) ([]*objecttopic.Located, error) {
 		if id < 0 {
 			continue
 		}
-		at := &objecttopic.Located{Location: stream.Location{Stream: catalog.StreamID(id), End: d.number(), Index: uint64(d.number())}}
+		at := &objecttopic.Located{Stream: catalog.StreamID(id), End: d.number(), Index: uint64(d.number())}
 		for range d.length(4) {
 			node := catalog.Node{ID: catalog.NodeID(d.number()), Epoch: d.number()}
 			at.WAL = append(at.WAL, stream.WALObject{Node: node, Window: d.number(), Size: int64(d.below(format.Window + 1))})

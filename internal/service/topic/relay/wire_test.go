@@ -19,8 +19,8 @@ func TestMessagesComeBackWholeOrAreRefused(t *testing.T) {
 	reads := []read{{term: in, from: 5, to: 9, isolation: partition.ReadCommitted, maxBytes: maxReadBytes}}
 	changes := []change{{place: 1, position: gone}}
 	located := []*objecttopic.Located{nil, {
-		Location: stream.Location{Stream: 4, End: 9, Index: 8, WAL: []stream.WALObject{{Node: catalog.Node{ID: 2, Epoch: 6}, Window: format.Window, Size: 70}}},
-		Aborted:  []partition.AbortedTxn{{ProducerID: 11, FirstOffset: 6}},
+		Stream: 4, End: 9, Index: 8, WAL: []stream.WALObject{{Node: catalog.Node{ID: 2, Epoch: 6}, Window: format.Window, Size: 70}},
+		Aborted: []partition.AbortedTxn{{ProducerID: 11, FirstOffset: 6}},
 	}}
 	for _, c := range []struct {
 		want    any

@@ -30,7 +30,7 @@ func newTypedRig(t *testing.T) *typedRig {
 
 // register returns the prefix of a schema's records.
 func (r *typedRig) register(subject string, format registered.Format, text string) string {
-	e, _, err := r.registry.Register(r.t.Context(), registered.Version{Subject: subject, Definition: registered.Definition{Format: format, Text: text}}, false)
+	e, _, err := r.registry.Register(r.t.Context(), registered.Version{Subject: subject, Format: format, Text: text}, false)
 	require.NoError(r.t, err)
 	return string(binary.BigEndian.AppendUint32([]byte{0}, uint32(e.ID)))
 }

@@ -106,7 +106,7 @@ func (n *Node) start(faults faultfs.Injector) {
 	require.NoError(n.t, n.Data.LoadCheckpoints())
 	n.Set = hosting.New(hosting.Options{
 		Env: n.Env, Data: n.Data, Inventory: hosting.NewInventory(n.Data, Reserve), Meta: n.Meta, Member: n.member, Catalog: n.Catalog, Progress: noProgress{},
-		LogSettings: hosting.LogSettings{RecoveryThreads: 1},
+		RecoveryThreads: 1,
 	})
 	require.NoError(n.t, n.Set.Open(ctx))
 	n.Apply()
