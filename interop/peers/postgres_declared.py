@@ -98,6 +98,7 @@ class Declared(unittest.TestCase):
             self.refused(f"select id from {table} where u >= 'medium'", f"select id from {table} order by u")
         self.same("create table documents (doc jsonb)")
         self.refused("select count(*) from documents where doc = '{}'")
+        self.assertRaisesRegex(tidemark.Error, "is not JSON", self.server.db.write, "documents", [{"doc": "{a"}])
         self.refused("create view worst as select max(u) from tickets", "delete from tickets where u < 'medium'")
         self.same("create materialized view last as select u, max(name) as name from tickets group by u", "select name from last order by 1")
         for kind in "table", "view":

@@ -107,6 +107,14 @@ func TestABadValueStoresNothingOfFilesAndTheEarlierRowsOfALongPipe(t *testing.T)
 	s.fails("write t --buckets 2", "", ExitUsage, "needs --create")
 }
 
+func TestAJSONColumnRefusesMalformedText(t *testing.T) {
+	s := newTableShell(t)
+	s.run("sql -", "create table t (doc jsonb)")
+	s.fails("write t", "doc\n[1]\n{a\n", ExitFailed, "is not JSON")
+	s.run("write t", "doc\n[2]\n")
+	s.csv("read t", "doc\n[2]\n")
+}
+
 func TestATextThatIsTooLongForItsColumnStoresNothingOfFiles(t *testing.T) {
 	s := newTableShell(t)
 	s.run("sql -", "create table t (code varchar(3))")

@@ -245,6 +245,8 @@ func (c columnDefinition) declaredText(difference caveat) arrowcast.Declared {
 		d.Type = texttype.Enum
 	case t.name == "char", t.name == "varchar" && t.modifiers > 0:
 		d.Type = fmt.Sprintf("%s(%d)", t.name, max(t.precision, 1))
+	case t.name == "json", t.name == "jsonb": // both keep their text
+		d.Type = "json"
 	case t.name == "uuid" && t.isArray: // whose elements keep their spelling, unlike those of a capture
 		d.Type = "uuid[]"
 	case difference == asText, c.locale != "" && (t.name == "text" || t.name == "varchar"):

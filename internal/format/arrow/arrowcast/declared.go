@@ -23,7 +23,7 @@ const (
 
 // Declared is what SQL has said of a column that is stored as text, or as a list of text.
 type Declared struct {
-	// Type is varchar(N), or a name that package texttype takes, such as char(N).
+	// Type is varchar(N), json, or a name that package texttype takes, such as char(N).
 	Type string
 	// Locale is that of a collation, or empty for the order of bytes.
 	Locale string
@@ -85,6 +85,9 @@ func ruleOf(f arrow.Field) *textRule {
 		slices.Sort(rule.labels)
 		return rule
 	}
+	if name == "json" {
+		return &textRule{typeName: name}
+	}
 	base, size, _ := strings.Cut(name, "(")
 	if base != "varchar" && base != "char" {
 		return nil
@@ -98,6 +101,12 @@ func ruleOf(f arrow.Field) *textRule {
 
 // fit returns a value as it is stored. Only the spaces at the end of a char(N) change.
 func (r *textRule) fit(text string) (string, error) {
+	if r.typeName == "json" {
+		if !json.Valid([]byte(text)) {
+			return text, refused(ErrBadText, "the text %s is not JSON", arrowtext.Quote(text))
+		}
+		return text, nil
+	}
 	if r.length == 0 {
 		if _, found := slices.BinarySearch(r.labels, text); !found {
 			return text, refused(ErrBadText, "the text %s is not a label of its enum", arrowtext.Quote(text))
