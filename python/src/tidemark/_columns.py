@@ -156,7 +156,7 @@ def is_exact_cast(given: pa.Array, cast: pa.Array) -> bool:
     if pa.types.is_string(given.type) or pa.types.is_large_string(given.type):
         if not pa.types.is_floating(cast.type):  # such text is parsed exactly or not at all
             return True
-        return all(map(_is_text_of_float, given.drop_null().to_pylist(), cast.drop_null().to_pylist()))
+        return all(map(_is_text_of_float, given.drop_null().to_pylist(), cast.drop_null().to_pylist(), strict=True))
     back = cast.cast(given.type, safe=False)
     if pa.types.is_floating(given.type):  # NaN differs from itself
         is_number = pc.invert(pc.is_nan(given))

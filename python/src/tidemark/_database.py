@@ -59,7 +59,7 @@ def connect(
     progress: bool | None = None,
     compression: str | None = None,
     stale_reads: bool = False,
-) -> "Database":
+) -> Database:
     """Connects to a server, and checks the login.
 
     uri is grpc://HOST:PORT or grpc+tls://HOST:PORT, with further nodes after commas. It defaults to $TIDEMARK_FLIGHT,
@@ -119,7 +119,7 @@ class Database:
         self._engine_lock = threading.Lock()
 
     @property
-    def _engine(self) -> "Engine":
+    def _engine(self) -> Engine:
         from ._lake import Lakes
         from ._sql import Engine
         from ._sqlwrite import store
@@ -160,7 +160,7 @@ class Database:
         changes: bool = False,
         start: int | datetime | None = None,
         end: int | datetime | None = None,
-    ) -> "Table":
+    ) -> Table:
         """Returns a table for DuckDB, Polars, pandas or pyarrow, without reading rows.
 
         changes selects the changelog of a primary-key table. start and the exclusive end are offsets in each bucket,
@@ -176,7 +176,7 @@ class Database:
             table = table.filter(where)
         return table if columns is None else table.select(*names_of(columns))
 
-    def sql(self, query: str, parameters: Any = None, /, **frames: Any) -> "duckdb.DuckDBPyRelation":
+    def sql(self, query: str, parameters: Any = None, /, **frames: Any) -> duckdb.DuckDBPyRelation:
         """Runs a query in DuckDB, in this process. The server selects the columns and rows that it needs.
 
         parameters is a sequence for ?, or a mapping for $name. Keyword arguments name local data frames or earlier
@@ -284,7 +284,7 @@ class Database:
         hidden = {*listed.get("source_dropped", ()), *listed.get("internal", ())}
         return [name.removeprefix("default.") for name in listed["names"] if name not in hidden]
 
-    def _plain_views(self, names: set[str] | None) -> "PlainViews":
+    def _plain_views(self, names: set[str] | None) -> PlainViews:
         """Returns those with some names in lower case and without a database, and the views that they read. None asks for all."""
         from ._plainviews import views_of
 
@@ -292,7 +292,7 @@ class Database:
             return {}
         return views_of(self._connection.action("list_plain_views", names=names and sorted(names))["views"])
 
-    def _translated_views(self, views: "PlainViews", describe: Callable[[str], Description]) -> "PlainViews":
+    def _translated_views(self, views: PlainViews, describe: Callable[[str], Description]) -> PlainViews:
         """Has a SQL worker of the server translate some plain views. Their sources must still have the types that describe gives."""
         from ._plainviews import views_of
 
@@ -311,7 +311,7 @@ class Database:
                 raise AbortedError(f"the columns of {source} changed while the statement began; run it again")
         return {name: current[name] for name in views}
 
-    def _find_tables(self, names: set[str], check: list[str], small_rows: int | None = None) -> "Tables":
+    def _find_tables(self, names: set[str], check: list[str], small_rows: int | None = None) -> Tables:
         from ._plainviews import views_of
         from ._sqltables import Tables
 
@@ -336,7 +336,7 @@ class Database:
         """Drops a database that has no tables."""
         self._connection.action_once("drop_database", name=name)
 
-    def create_table(self, name: str, schema: Any, **options: Any) -> "Table":
+    def create_table(self, name: str, schema: Any, **options: Any) -> Table:
         """Creates a table, and its database if needed. schema is anything that pyarrow.schema() takes."""
         encoded = encode_schema(pa.schema(schema))
         self._connection.action_once("create_table", name=name, schema=encoded, options=encode_create_options(options))
@@ -351,7 +351,7 @@ class Database:
         rename: Mapping[str, str] | None = None,
         drop: Sequence[str] | str = (),
         **options: Any,
-    ) -> "Table":
+    ) -> Table:
         """Changes columns and options. add and widen are schemas; rename maps old names to new ones."""
         body = encode_options(options)
         for field, schema in (("add", add), ("widen", widen)):
@@ -399,7 +399,7 @@ class Database:
         """Creates and manages views, which are tables that the server keeps equal to the results of queries."""
         return Views(self._connection)
 
-    def rename_table(self, name: str, to: str) -> "Table":
+    def rename_table(self, name: str, to: str) -> Table:
         """Gives a table another name. Its ingestions stay with it, and ACLs with the name."""
         self._connection.action_once("rename_table", name=name, to=to)
         return self.table(to)

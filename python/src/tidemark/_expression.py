@@ -29,14 +29,14 @@ class Literal:
 @dataclass(frozen=True)
 class Call:
     function: str
-    arguments: "tuple[Node, ...]"
+    arguments: tuple[Node, ...]
     options: Any  # a struct scalar, or None
 
 
 Node = Column | Literal | Call
 
 
-def decode(expression: "pc.Expression") -> Node | None:
+def decode(expression: pc.Expression) -> Node | None:
     """Returns None for an expression that pyarrow cannot serialise, such as one with a column's position."""
     return _decode(expression) if is_format_known() else None
 
@@ -52,7 +52,7 @@ def is_format_known() -> bool:
     return False
 
 
-def _decode(expression: "pc.Expression") -> Node | None:
+def _decode(expression: pc.Expression) -> Node | None:
     try:
         file = pa.ipc.open_file(expression.__reduce__()[1][0])
         entries = _metadata(file.schema)
@@ -75,7 +75,7 @@ def operands(node: Node, function: str) -> list[Node]:
     return [node]
 
 
-def conjunction_without(expression: "pc.Expression", is_dropped: Callable[[Node], bool]) -> "pc.Expression | None":
+def conjunction_without(expression: pc.Expression, is_dropped: Callable[[Node], bool]) -> pc.Expression | None:
     """Returns a filter without some of the conditions that it joins with AND, or None if none is left."""
     root = decode(expression)
     conditions = [] if root is None else operands(root, "and_kleene")
@@ -85,7 +85,7 @@ def conjunction_without(expression: "pc.Expression", is_dropped: Callable[[Node]
     return functools.reduce(pc.and_kleene, map(_encode, kept)) if kept else None
 
 
-def _encode(node: Node) -> "pc.Expression":
+def _encode(node: Node) -> pc.Expression:
     """Takes the nodes that DuckDB makes, of which only is_in has options other than the defaults."""
     if isinstance(node, Column):
         return pc.field(*node.path)

@@ -50,7 +50,7 @@ class Lakes:
         self._is_registered = False
         self._columns: dict[str, tuple[tuple[int, int], FileColumns | None]] = {}  # with the ids of table and schema
 
-    def register(self, root: "duckdb.DuckDBPyConnection") -> None:
+    def register(self, root: duckdb.DuckDBPyConnection) -> None:
         """Gives a database the file system, if fsspec is installed."""
         try:
             from ._lakefs import LakeFileSystem
@@ -65,7 +65,7 @@ class Lakes:
         root.execute("SET GLOBAL parquet_metadata_cache = true")
         self._is_registered = True
 
-    def hold(self, cursor: "duckdb.DuckDBPyConnection", plans: list[LakePlan]) -> None:
+    def hold(self, cursor: duckdb.DuckDBPyConnection, plans: list[LakePlan]) -> None:
         """Has the server keep the files of some plans while a cursor, or a result of it, exists."""
         if not plans:
             return
@@ -75,7 +75,7 @@ class Lakes:
             self._holds.add(anchor, plan.table.name, plan.version, plan.hold_seconds)
 
     def plan(
-        self, cursor: "duckdb.DuckDBPyConnection", table: Description, restricted: dict[str, str], at: Any = None
+        self, cursor: duckdb.DuckDBPyConnection, table: Description, restricted: dict[str, str], at: Any = None
     ) -> LakePlan | None:
         """Returns the state of a table now or at some offsets, or None if it is to be read over Flight.
 
@@ -90,7 +90,7 @@ class Lakes:
             return None
 
     def _plan(
-        self, cursor: "duckdb.DuckDBPyConnection", table: Description, restricted: dict[str, str], at: Any
+        self, cursor: duckdb.DuckDBPyConnection, table: Description, restricted: dict[str, str], at: Any
     ) -> LakePlan:
         if not self._is_registered:
             raise _NoPlanError("fsspec is not installed")
@@ -122,7 +122,7 @@ class Lakes:
         return replace(files, newer=rows, replaced_keys=None if plan.get("located") else replaced)
 
     def _columns_of(
-        self, cursor: "duckdb.DuckDBPyConnection", table: Description, stored: list[Document]
+        self, cursor: duckdb.DuckDBPyConnection, table: Description, stored: list[Document]
     ) -> FileColumns:
         ids, columns = self._columns.get(table.name, (None, None))
         if ids != (table.id, table.schema_id):

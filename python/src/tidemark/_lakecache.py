@@ -39,10 +39,10 @@ class _Range(NamedTuple):
     def size(self) -> int:
         return self.end - self.start
 
-    def contains(self, other: "_Range") -> bool:
+    def contains(self, other: _Range) -> bool:
         return self.start <= other.start and other.end <= self.end
 
-    def scaled_to(self, file: File, margin: int = 0) -> "_Range":
+    def scaled_to(self, file: File, margin: int = 0) -> _Range:
         start = self.start * file.size // self.file.size - margin
         end = self.end * file.size // self.file.size + margin
         return _Range(file, max(start, 0), min(end, file.size))

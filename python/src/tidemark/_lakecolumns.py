@@ -25,7 +25,7 @@ class FileColumns:
     """Each column as an expression of those, with its name."""
 
 
-def file_columns(cursor: "duckdb.DuckDBPyConnection", schema: pa.Schema, stored: list[Document]) -> FileColumns | None:
+def file_columns(cursor: duckdb.DuckDBPyConnection, schema: pa.Schema, stored: list[Document]) -> FileColumns | None:
     """Returns None if a column would not certainly be the same as over Flight."""
     if any(column.get("differs") for column in stored) or not all(map(_is_readable, schema)):
         return None

@@ -44,7 +44,7 @@ class LakeFileSystem(fsspec.AbstractFileSystem):
     def modified(self, path: str) -> datetime:
         return _WRITTEN
 
-    def open(self, path: str, mode: str = "rb", *arguments: Any, **options: Any) -> "_File":
+    def open(self, path: str, mode: str = "rb", *arguments: Any, **options: Any) -> _File:
         if mode != "rb":
             raise PermissionError("the files of a lake can only be read")
         return _File(self, path)

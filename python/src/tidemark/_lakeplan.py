@@ -34,7 +34,7 @@ class LakePlan:
     replaced_keys: pa.Table | None = None
     """The keys whose rows in the files, if any, are out of date, unless the server has given their positions."""
 
-    def selects(self, cursor: "duckdb.DuckDBPyConnection", prefix: str) -> list[str]:
+    def selects(self, cursor: duckdb.DuckDBPyConnection, prefix: str) -> list[str]:
         """Returns queries for all rows but the tail, with the hidden first column.
 
         What they need is put into the cursor, under names with a prefix.
@@ -113,7 +113,7 @@ def _same_key(field: pa.Field) -> str:
     return f"data.{quote_name(field.name)}{collation} = keys.{quote_name(field.name)}"
 
 
-def _copy(cursor: "duckdb.DuckDBPyConnection", name: str, rows: pa.Table) -> str:
+def _copy(cursor: duckdb.DuckDBPyConnection, name: str, rows: pa.Table) -> str:
     """Makes a table that ends with the cursor. DuckDB knows its size, and filters it without pyarrow."""
     table = quote_name(name)
     cursor.register(f"{name}:arrow", rows.__arrow_c_stream__())  # which gives up each batch once it is read

@@ -22,23 +22,23 @@ class _Field:
 
 
 class _Text(_Field):
-    def __get__(self, node: "Node", _: object) -> str:
+    def __get__(self, node: Node, _: object) -> str:
         value = node.get(self._key)
         return value if isinstance(value, str) else ""
 
 
 class _Texts(_Field):
-    def __get__(self, node: "Node", _: object) -> list[str]:
+    def __get__(self, node: Node, _: object) -> list[str]:
         return node.get(self._key) or []
 
 
 class _Part(_Field):
-    def __get__(self, node: "Node", _: object) -> "Node":
+    def __get__(self, node: Node, _: object) -> Node:
         return node.get(self._key) or Node()
 
 
 class _Parts(_Field):
-    def __get__(self, node: "Node", _: object) -> "list[Node]":
+    def __get__(self, node: Node, _: object) -> list[Node]:
         return node.get(self._key) or []
 
 
@@ -86,7 +86,7 @@ class Node(dict[str, Any]):
     condition = _Part("condition")
     using_columns = _Texts("using_columns")
 
-    def but(self, **fields: Any) -> "Node":
+    def but(self, **fields: Any) -> Node:
         """Returns a shallow copy with other values for some of DuckDB's fields."""
         return Node(self, **fields)
 
@@ -96,17 +96,17 @@ class Node(dict[str, Any]):
         return str(self.get("function_name", "")).lower()
 
     @property
-    def arguments(self) -> "list[Node]":
+    def arguments(self) -> list[Node]:
         """Those of a call, or the operands of AND, IN, COALESCE and their like."""
         return list(self.get("children") or [argument.expression for argument in self.get("arguments", ())])
 
     @property
-    def row_values(self) -> "list[Node]":
+    def row_values(self) -> list[Node]:
         """The values of a row such as (a, b)."""
         return self.arguments if self.function == "row" else []
 
     @property
-    def results(self) -> "list[Node]":
+    def results(self) -> list[Node]:
         """The expressions after THEN and ELSE."""
         return [*(check["then_expr"] for check in self["case_checks"]), self["else_expr"]] if self.kind == "CASE" else []
 
@@ -148,7 +148,7 @@ class Node(dict[str, Any]):
         """That of a comparison of two operands."""
         return _OPERATORS.get(self.type) if self.kind == "COMPARISON" else None
 
-    def comparisons(self) -> "Iterator[tuple[Node, str, Node]]":
+    def comparisons(self) -> Iterator[tuple[Node, str, Node]]:
         """Yields the operands that an expression itself compares, with the operator between them, in both orders."""
         pairs = []
         if operator := self.operator:
@@ -176,20 +176,20 @@ class Node(dict[str, Any]):
         return str(name).lower().replace("timestamp with time zone", "timestamptz")
 
     @property
-    def query(self) -> "Node":
+    def query(self) -> Node:
         """That of a subquery, or of the first statement of a document."""
         holder = self["statements"][0] if self.get("statements") else self.get("subquery")
         return holder["node"] if holder else Node()
 
     @property
-    def branches(self) -> "list[Node]":
+    def branches(self) -> list[Node]:
         """The queries that a set operation or a recursive query combines."""
         if self.type not in ("SET_OPERATION_NODE", "RECURSIVE_CTE_NODE"):
             return []
         return self.get("children") or [self.left, self.right]
 
     @property
-    def named_queries(self) -> "list[tuple[str, Node, list[str]]]":
+    def named_queries(self) -> list[tuple[str, Node, list[str]]]:
         """Each query of the WITH clause, between its name in lower case and the names given to its columns."""
         named = []
         for entry in self.get("cte_map", {}).get("map", ()):
@@ -201,7 +201,7 @@ class Node(dict[str, Any]):
     def groups_by_all(self) -> bool:
         return self.get("aggregate_handling") == "FORCE_AGGREGATES"
 
-    def joined(self) -> "tuple[list[Node], list[Node]]":
+    def joined(self) -> tuple[list[Node], list[Node]]:
         """Returns the tables and subqueries of a FROM clause, and its joins."""
         if self.type != "JOIN":
             return [self], []

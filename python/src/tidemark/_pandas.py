@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 _EXACT_FLOATS = 1 << 53  # from here on, a float stands for several integers
 
 
-def to_pandas(rows: pa.Table) -> "pd.DataFrame":
+def to_pandas(rows: pa.Table) -> pd.DataFrame:
     """Gives each column pandas' usual type, unless that would change a value."""
     import pandas as pd
 

@@ -20,7 +20,7 @@ def with_storage_types(source: Source) -> Source:
     return replace(source, schema=pa.schema(fields))
 
 
-def scan(table: Any) -> "pl.LazyFrame":
+def scan(table: Any) -> pl.LazyFrame:
     """Polars does not check a pushed filter again. It pushes none past a Python function, so unsafe columns get one."""
     import polars as pl
 
@@ -35,7 +35,7 @@ def scan(table: Any) -> "pl.LazyFrame":
     return frame.with_columns(guarded) if guarded else frame
 
 
-def _same(values: "pl.Series") -> "pl.Series":
+def _same(values: pl.Series) -> pl.Series:
     return values
 
 

@@ -40,7 +40,7 @@ class Pushdown:
     """The columns that the filter reads; None if they are unknown."""
 
 
-def translate(expression: "pc.Expression") -> Pushdown:
+def translate(expression: pc.Expression) -> Pushdown:
     root = decode(expression)
     if root is None:
         return Pushdown(None, False, None)

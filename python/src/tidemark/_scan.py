@@ -42,7 +42,7 @@ class Source:
     progress: bool
     keyed: bool
     described: pa.Schema  # the table's own columns when the source was made
-    local: "pc.Expression | None" = None  # a further filter, which the server cannot evaluate
+    local: pc.Expression | None = None  # a further filter, which the server cannot evaluate
     unselected: tuple[str, ...] = ()  # the columns that only that filter may still read
     widened: frozenset[str] = frozenset()  # stored in narrower types, to which the server would round a filter's values
     quiet: bool = False  # its reads neither warn nor refuse an outdated table, since their statement does
@@ -69,7 +69,7 @@ class Scan:
         self,
         source: Source,
         columns: Sequence[str] | None = None,
-        filter: "pc.Expression | None" = None,
+        filter: pc.Expression | None = None,
         limit: int | None = None,
     ) -> None:
         if source.local is not None:
@@ -112,7 +112,7 @@ class Scan:
                 pass  # a read either gets by without the server's filter, or raises the same
         return sum(batch.num_rows for batch in Scan(source, [], self._filter, self._limit).to_batches())
 
-    def _plan(self) -> "_Plan":
+    def _plan(self) -> _Plan:
         pushdown = self._pushdown
         if pushdown is None or pushdown.where is None:
             return self._request(self._source.where, self._filter)
@@ -121,7 +121,7 @@ class Scan:
         except InvalidError:  # such as a comparison of types that only pyarrow has
             return self._request(self._source.where, self._filter)
 
-    def _request(self, where: str | None, local: "pc.Expression | None") -> "_Plan":
+    def _request(self, where: str | None, local: pc.Expression | None) -> _Plan:
         source = self._source
         available = [*source.schema.names, *source.unselected]
         wanted = set(self.projected_schema.names)
@@ -147,7 +147,7 @@ class Scan:
             warn_of(json.loads(info.app_metadata))
         return info.endpoints, info.total_records
 
-    def _batches(self, plan: "_Plan") -> Iterator[pa.RecordBatch]:
+    def _batches(self, plan: _Plan) -> Iterator[pa.RecordBatch]:
         total = plan.rows
         progress = Progress(f"reading {self._source.name}", total if total > 0 else None, self._source.progress)
         left = self._limit
@@ -222,17 +222,17 @@ class PositionScan(Scan):
 class _Plan:
     endpoints: list[flight.FlightEndpoint]
     rows: int
-    local: "pc.Expression | None"  # the filter that the client applies
+    local: pc.Expression | None  # the filter that the client applies
 
 
-def _filter(batch: pa.RecordBatch, expression: "pc.Expression") -> pa.RecordBatch:
+def _filter(batch: pa.RecordBatch, expression: pc.Expression) -> pa.RecordBatch:
     kept = pa.Table.from_batches([batch]).filter(expression).combine_chunks().to_batches()
     return kept[0] if kept else batch.slice(0, 0)
 
 
 def fetch(
     connection: Connection, endpoints: Sequence[flight.FlightEndpoint], with_positions: bool = False
-) -> Generator[pa.RecordBatch, None, None]:
+) -> Generator[pa.RecordBatch]:
     """Yields the batches of the endpoints in order."""
     waiting = iter(endpoints)
     streams: deque[_Stream] = deque()

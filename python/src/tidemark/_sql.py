@@ -135,7 +135,7 @@ class Engine:
 
     def query(
         self, query: str, parameters: Any, frames: Mapping[str, Any], changed: str = ""
-    ) -> "duckdb.DuckDBPyRelation":
+    ) -> duckdb.DuckDBPyRelation:
         """Returns the result of the last statement, which gets the parameters. changed is as for `_run`."""
         frames = {name: _portable(frame) for name, frame in frames.items()}
         *first, last = split(query) or [Statement(query)]
@@ -165,7 +165,7 @@ class Engine:
             return None  # `Write` has the DELETE of release 0.10.0
         raise InvalidError("Not implemented Error: this statement needs every node of the cluster to run release 0.11.0 or later")
 
-    def _resolve(self, statement: Statement, target: Target) -> tuple[str, bool, "duckdb.DuckDBPyConnection"]:
+    def _resolve(self, statement: Statement, target: Target) -> tuple[str, bool, duckdb.DuckDBPyConnection]:
         """Returns the result of `resolve`, and a cursor with the settings."""
         with self._lock:
             cursor = self._cursor()
@@ -291,7 +291,7 @@ class Engine:
             return views
         return self._translate_views(views, describe)
 
-    def _warn_of_views(self, cursor: "duckdb.DuckDBPyConnection", views: PlainViews) -> None:
+    def _warn_of_views(self, cursor: duckdb.DuckDBPyConnection, views: PlainViews) -> None:
         """The cursor has the reader's settings. A client of PostgreSQL can change only the time zone."""
         of_postgres = [name for name, view in views.items() if view.columns.get("dialect")]
         if of_postgres and not self.reads_postgres and (settings := changed_settings(cursor)):
@@ -320,11 +320,11 @@ class Engine:
         """Makes the views of the tables that a statement names."""
         self._prepare(statement, self.tables_for(statement), {}, self._cut_reporter())
 
-    def without_rows(self, statement: Statement) -> "duckdb.DuckDBPyConnection":
+    def without_rows(self, statement: Statement) -> duckdb.DuckDBPyConnection:
         """Returns a cursor in which a query's tables have only their columns. DuckDB shows no plan that scans Arrow."""
         return self._prepare(statement, self.tables_for(statement), {}, lambda _: None, has_rows=False)[0]
 
-    def _write(self, statement: Statement, write: Write | Change, parameters: Any, frames: Mapping[str, Any]) -> "duckdb.DuckDBPyRelation":
+    def _write(self, statement: Statement, write: Write | Change, parameters: Any, frames: Mapping[str, Any]) -> duckdb.DuckDBPyRelation:
         """Runs a change again if others have changed its rows meanwhile."""
         if self._store is None:
             raise InvalidError("a statement that writes must be the last of its call; nothing was changed")
@@ -332,7 +332,7 @@ class Engine:
         if changed:
             frames = {name: _uncut(frame) for name, frame in frames.items()}
 
-        def run(text: str, values: Any, more: Mapping[str, Any] | None = None) -> "duckdb.DuckDBPyRelation":
+        def run(text: str, values: Any, more: Mapping[str, Any] | None = None) -> duckdb.DuckDBPyRelation:
             return self._run(Statement(text), values, {**frames, **(more or {})}, changed)
 
         for _ in range(_MAX_ATTEMPTS):
@@ -349,7 +349,7 @@ class Engine:
 
     def _store_rows(
         self, store: Callable[[Document, Rows], int], write: Write | Change, request: Document, rows: Rows
-    ) -> "duckdb.DuckDBPyRelation":
+    ) -> duckdb.DuckDBPyRelation:
         """Returns the rows of RETURNING, or else the count."""
         with self._lock:
             cursor = self._cursor()
@@ -362,7 +362,7 @@ class Engine:
 
     def _run(
         self, statement: Statement, parameters: Any, frames: Mapping[str, Any], changed: str = ""
-    ) -> "duckdb.DuckDBPyRelation":
+    ) -> duckdb.DuckDBPyRelation:
         """changed is the table whose rows the result will change. It may be outdated, so that it can be mended, and no value may be cut."""
         if write := self.find_write(statement, frames):
             return self._write(statement, write, parameters, frames)
@@ -391,7 +391,7 @@ class Engine:
         return result
 
     def _refuse_outdated(
-        self, cursor: "duckdb.DuckDBPyConnection", statements: list[Statement], opened: list[tuple[Description, Source]]
+        self, cursor: duckdb.DuckDBPyConnection, statements: list[Statement], opened: list[tuple[Description, Source]]
     ) -> list[Description]:
         """Takes a statement with the views that it reads.
 
@@ -437,7 +437,7 @@ class Engine:
         frames: Mapping[str, Any],
         report_cut: Callable[[str], None],
         has_rows: bool = True,
-    ) -> tuple["duckdb.DuckDBPyConnection", list[tuple[Description, Source]], CollationCheck, PlainViews]:
+    ) -> tuple[duckdb.DuckDBPyConnection, list[tuple[Description, Source]], CollationCheck, PlainViews]:
         """Returns a cursor that has the settings, and all that a statement names directly or through views.
 
         It also returns the tables among that, a check that sees their rows, and the plain views.
@@ -553,7 +553,7 @@ class Engine:
                 cursor.register(name, frame)
         return cursor, list(opened.values()), collations, views
 
-    def _attach_view(self, cursor: "duckdb.DuckDBPyConnection", view: PlainView) -> None:
+    def _attach_view(self, cursor: duckdb.DuckDBPyConnection, view: PlainView) -> None:
         """Needs the lock. It makes the view again for each statement, since its query or the types of its sources may have changed."""
         cursor.execute(f"CREATE SCHEMA IF NOT EXISTS memory.{quote_name(view.name.split('.', 1)[0])}")
         self._attached_views.add(view.name)
@@ -573,7 +573,7 @@ class Engine:
                 found |= self._current_views(views, opener) if opener else views
         return found
 
-    def _detach_views(self, cursor: "duckdb.DuckDBPyConnection", tables: Tables) -> None:
+    def _detach_views(self, cursor: duckdb.DuckDBPyConnection, tables: Tables) -> None:
         """Needs the lock. Drops the plain views that a statement could reach, and that the server no longer shows."""
         for dropped in filter(tables.may_be_read, self._attached_views - tables.views.keys()):
             self._attached_views.remove(dropped)
@@ -584,11 +584,11 @@ class Engine:
         """Leaves the name without a database to a view of this connection."""
         return _views(name)[:1] if name.partition(".")[2].lower() in self._definitions else _views(name)
 
-    def _select_kept(self, cursor: "duckdb.DuckDBPyConnection", source: Source, small: Document | None) -> str | None:
+    def _select_kept(self, cursor: duckdb.DuckDBPyConnection, source: Source, small: Document | None) -> str | None:
         """Returns a query for a copy of a small table. Only the server's workers keep those, whose results end with their statement."""
         return None
 
-    def _remember(self, statement: Statement, cursor: "duckdb.DuckDBPyConnection", frames: Mapping[str, Any]) -> None:
+    def _remember(self, statement: Statement, cursor: duckdb.DuckDBPyConnection, frames: Mapping[str, Any]) -> None:
         """Keeps what later calls need of a statement that has run."""
         verb = statement.words[0] if statement.words else ""
         kind, name, _ = statement.created() or ("", "", False)
@@ -608,7 +608,7 @@ class Engine:
                     trial.execute(setting)
                 self._settings = settings
 
-    def _cursor(self) -> "duckdb.DuckDBPyConnection":
+    def _cursor(self) -> duckdb.DuckDBPyConnection:
         if self._root is None:
             # Replacement scans would find the variables of this module.
             config: dict[str, Any] = {"python_enable_replacements": False}
@@ -621,7 +621,7 @@ class Engine:
         return self._root.cursor()
 
 
-def _search_path(cursor: "duckdb.DuckDBPyConnection") -> list[str]:
+def _search_path(cursor: duckdb.DuckDBPyConnection) -> list[str]:
     return list(cursor.sql("SELECT current_schemas(false)").fetchall()[0][0])
 
 
@@ -671,7 +671,7 @@ def _with_suggestion(error: Exception, list_tables: Callable[[None], list[str]])
     return type(error)(f"Table with name {missing[1]} does not exist. {advice}")
 
 
-def _settings_of(cursor: "duckdb.DuckDBPyConnection", fresh: "duckdb.DuckDBPyConnection") -> list[str]:
+def _settings_of(cursor: duckdb.DuckDBPyConnection, fresh: duckdb.DuckDBPyConnection) -> list[str]:
     """Returns the statements that give a fresh cursor the settings and variables of another."""
     query = "SELECT name, value FROM duckdb_settings() WHERE value IS NOT NULL AND name <> 'schema'"
     changed = sorted(set(cursor.sql(query).fetchall()) - set(fresh.sql(query).fetchall()))
@@ -712,7 +712,7 @@ def _registered(name: str) -> str:
     return INTERNAL + name.removeprefix("default.").lower().removeprefix("main.")
 
 
-def _attach(cursor: "duckdb.DuckDBPyConnection", source: Source, kept: str | None) -> None:
+def _attach(cursor: duckdb.DuckDBPyConnection, source: Source, kept: str | None) -> None:
     """Makes a view of a table. The view is shared, but unless it reads a copy, runs the query that each cursor has in a variable.
 
     A temporary view would do as well as the variable, but DuckDB would bind its query once more to create it.

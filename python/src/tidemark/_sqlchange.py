@@ -68,7 +68,7 @@ class Change:
         found: Clauses,
         opened: tuple[Description, Source],
         read_at: list[Document],
-        cursor: "duckdb.DuckDBPyConnection",
+        cursor: duckdb.DuckDBPyConnection,
         types_parameters: bool,
         rounds: bool,
     ) -> None:

@@ -71,7 +71,7 @@ class Part:
                 yield at
             depth += (word in _OPENING) - (word in _CLOSING)
 
-    def until(self, *endings: str) -> "Part":
+    def until(self, *endings: str) -> Part:
         """Takes the tokens before the first of some endings, each of one or more words, or else all."""
         keyword = self._statement.keyword
         phrases = [ending.split() for ending in endings]
@@ -80,14 +80,14 @@ class Part:
         self._start = taken._end
         return taken
 
-    def items(self) -> list["Part"]:
+    def items(self) -> list[Part]:
         """Takes all tokens, divided at their commas."""
         items = [self.until(",")]
         while self.take(","):
             items.append(self.until(","))
         return items
 
-    def parenthesized(self) -> "Part":
+    def parenthesized(self) -> Part:
         closing = self._statement.closing(self._start)
         self.expect("(")
         if closing >= self._end or self._statement.keyword(closing) != ")":

@@ -123,7 +123,7 @@ class CollationCheck:
             if column in rows.schema.names:
                 key.add(rows.column(column), change)
 
-    def check_unscanned(self, cursor: "duckdb.DuckDBPyConnection") -> None:
+    def check_unscanned(self, cursor: duckdb.DuckDBPyConnection) -> None:
         for table, select in self.unscanned.items():
             for key, column, change in self._uses(table):
                 name = quote_name(column)

@@ -72,7 +72,7 @@ def filter_of(query: str, table: Description, run: Run, parameters: Any) -> tupl
     return text, (schema, iter(row))
 
 
-def _run_with(query: str, run: Run, parameters: Any, **clauses: Any) -> "duckdb.DuckDBPyRelation":
+def _run_with(query: str, run: Run, parameters: Any, **clauses: Any) -> duckdb.DuckDBPyRelation:
     """Runs a query in which trees replace some clauses, with the parameters that those have."""
     document = parse(query, is_verbose=True)
     document.query.update(clauses)

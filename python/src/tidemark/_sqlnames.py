@@ -103,7 +103,7 @@ def _catalog(column: str) -> str:
     return f"CASE {column} WHEN 'memory' THEN 'tidemark' ELSE {column} END AS {column}"
 
 
-def create_information_schema(cursor: "duckdb.DuckDBPyConnection") -> None:
+def create_information_schema(cursor: duckdb.DuckDBPyConnection) -> None:
     """Makes views that list each table once, under the name that the catalog calls of Flight SQL give it."""
     listed = _is_listed("table_schema", "table_name")
     is_table = f"(table_schema, table_name) IN ({_SERVER_TABLES})"

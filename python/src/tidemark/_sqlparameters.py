@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     import duckdb
 
 
-def exact_parameters(cursor: "duckdb.DuckDBPyConnection", parameters: Any, report_cut: Callable[[str], None]) -> Any:
+def exact_parameters(cursor: duckdb.DuckDBPyConnection, parameters: Any, report_cut: Callable[[str], None]) -> Any:
     """Takes a sequence or mapping of Python values and Arrow scalars."""
     if isinstance(parameters, Mapping):
         return {name: _exact(cursor, value, report_cut) for name, value in parameters.items()}
@@ -34,7 +34,7 @@ def by_name(parameters: Any) -> dict[str, Any]:
     return {str(number): value for number, value in enumerate(parameters or (), 1)}
 
 
-def run_with_parameters(cursor: "duckdb.DuckDBPyConnection", text: str, parameters: Any) -> "duckdb.DuckDBPyRelation":
+def run_with_parameters(cursor: duckdb.DuckDBPyConnection, text: str, parameters: Any) -> duckdb.DuckDBPyRelation:
     """DuckDB 1 holds Python's global lock while it fetches the result of a query with parameters, and so waits forever
     for a scan that needs the lock. It gets the values as variables of the cursor instead.
     """
@@ -94,7 +94,7 @@ def _substituted(statement: Statement, expressions: Mapping[str, str]) -> str:
     return statement.replaced(replacements).text
 
 
-def _exact(cursor: "duckdb.DuckDBPyConnection", value: Any, report_cut: Callable[[str], None]) -> Any:
+def _exact(cursor: duckdb.DuckDBPyConnection, value: Any, report_cut: Callable[[str], None]) -> Any:
     if isinstance(value, Decimal) and value.is_finite():
         if len(f"{value.copy_abs():f}".lstrip("0").replace(".", "")) > MAX_DIGITS:  # DuckDB would make it a float
             raise InvalidError(f"DuckDB has no decimal with more than {MAX_DIGITS} digits, as the parameter {value}")

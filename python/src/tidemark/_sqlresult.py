@@ -20,13 +20,13 @@ _LOST_IN_ARROW = {"uhugeint", "bignum", "bit", "time with time zone"}
 Rows = tuple[pa.Schema, Iterator[pa.RecordBatch]]
 
 
-def check_types(relation: "duckdb.DuckDBPyRelation") -> None:
+def check_types(relation: duckdb.DuckDBPyRelation) -> None:
     for name, kind in zip(relation.columns, relation.types, strict=True):
         if _contains(kind, _LOST_IN_ARROW):
             raise InvalidError(f"Arrow has no type for the {kind} of column {name}; cast it to VARCHAR")
 
 
-def rows_of(relation: "duckdb.DuckDBPyRelation") -> Rows:
+def rows_of(relation: duckdb.DuckDBPyRelation) -> Rows:
     """Starts a query. Its batches are not empty, and have a few megabytes at most."""
     check_types(relation)
     reader = _with_checked_intervals(relation).to_arrow_reader(_BATCH_ROWS)
@@ -40,7 +40,7 @@ def _contains(kind: Any, ids: set[str]) -> bool:
     return kind.id in ids
 
 
-def _with_checked_intervals(relation: "duckdb.DuckDBPyRelation") -> "duckdb.DuckDBPyRelation":
+def _with_checked_intervals(relation: duckdb.DuckDBPyRelation) -> duckdb.DuckDBPyRelation:
     """Fails on an interval whose hours overflow Arrow's nanoseconds, which DuckDB would export as another value."""
     if not any(_contains(kind, {"interval"}) for kind in relation.types):
         return relation

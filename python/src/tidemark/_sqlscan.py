@@ -28,7 +28,7 @@ _COUNT_BATCH_ROWS = 1 << 20
 _ESTIMATE_SECONDS = 2
 
 
-def _register(cursor: "duckdb.DuckDBPyConnection", name: str, schema: pa.Schema, rows: "_CountingTable") -> str:
+def _register(cursor: duckdb.DuckDBPyConnection, name: str, schema: pa.Schema, rows: _CountingTable) -> str:
     """Returns a query for the rows of a table, whose own columns are those of the schema."""
     cursor.register(name, rows)
     values = select_list(schema)
@@ -38,7 +38,7 @@ def _register(cursor: "duckdb.DuckDBPyConnection", name: str, schema: pa.Schema,
 
 
 def select_rows(
-    cursor: "duckdb.DuckDBPyConnection",
+    cursor: duckdb.DuckDBPyConnection,
     prefix: str,
     source: Source,
     report_cut: Callable[[str], None],
@@ -62,7 +62,7 @@ def select_rows(
 
 
 def select_counted(
-    cursor: "duckdb.DuckDBPyConnection", prefix: str, source: Source, report_cut: Callable[[str], None]
+    cursor: duckdb.DuckDBPyConnection, prefix: str, source: Source, report_cut: Callable[[str], None]
 ) -> str:
     """Returns a query for rows that a statement only counts. Like a lake's files, they are those of this moment."""
     shown = readable(source)
@@ -73,7 +73,7 @@ def select_counted(
     return _register(cursor, f"{prefix}:scan", source.schema, _CountingTable(shown, state, report_cut))
 
 
-def select_nulls(cursor: "duckdb.DuckDBPyConnection", source: Source) -> str:
+def select_nulls(cursor: duckdb.DuckDBPyConnection, source: Source) -> str:
     """Returns a query that has the columns of a table, and does not read it."""
     schema = readable(source).schema
     types = dict(zip(schema.names, cursor.from_arrow(schema.empty_table()).types, strict=True))
@@ -91,7 +91,7 @@ def _size(source: Source) -> int:
 
 
 def select_plan(
-    cursor: "duckdb.DuckDBPyConnection", prefix: str, source: Source, plan: LakePlan, report_cut: Callable[[str], None]
+    cursor: duckdb.DuckDBPyConnection, prefix: str, source: Source, plan: LakePlan, report_cut: Callable[[str], None]
 ) -> str:
     """Returns a query for the rows of a lake's files and of the rest of its log."""
     selects = plan.selects(cursor, prefix)
@@ -103,7 +103,7 @@ def select_plan(
 
 
 def register_handle(
-    cursor: "duckdb.DuckDBPyConnection", name: str, source: Source, report_cut: Callable[[str], None], may_join: bool
+    cursor: duckdb.DuckDBPyConnection, name: str, source: Source, report_cut: Callable[[str], None], may_join: bool
 ) -> None:
     """Gives DuckDB the result of db.table() with the same care as a table that a statement names."""
     select = select_rows(cursor, f"{INTERNAL}handle:{name}", source, report_cut, is_repeated=False, may_join=may_join)

@@ -39,7 +39,7 @@ _OF_MEANING = ("integer_division", "default_order", "default_null_order", "defau
 _THEIR_VALUES = "SELECT " + ", ".join(f"current_setting('{name}')" for name in _OF_MEANING)
 
 
-def changed_settings(cursor: "duckdb.DuckDBPyConnection") -> list[str]:
+def changed_settings(cursor: duckdb.DuckDBPyConnection) -> list[str]:
     """Returns those that would change what a query in PostgreSQL's dialect means."""
     values = zip(_OF_MEANING, cursor.execute(_THEIR_VALUES).fetchall()[0], _usual_values(), strict=False)
     return [name for name, value, usual in values if value != usual]
@@ -67,7 +67,7 @@ def with_column_names(query: str, view: str, names: list[str] | None) -> str:
 
 
 def standalone_query(
-    query: str, cursor: "duckdb.DuckDBPyConnection", search_path: list[str], own_names: Collection[str]
+    query: str, cursor: duckdb.DuckDBPyConnection, search_path: list[str], own_names: Collection[str]
 ) -> str:
     """cursor has the session's settings. own_names are those of its views, macros and frames, in lower case."""
     _check_names(query, search_path, own_names)

@@ -129,7 +129,7 @@ class TextOrder:
             elif len(sample) >= _SAMPLE_ROWS:
                 self.unchecked.discard(path)
 
-    def check_files(self, cursor: "duckdb.DuckDBPyConnection", select: str, version: object) -> None:
+    def check_files(self, cursor: duckdb.DuckDBPyConnection, select: str, version: object) -> None:
         """DuckDB reads a lake's files and a kept table itself, so this costs a query, once for each version."""
         paths, self.unchecked = self.unchecked, set()
         for path in paths:

@@ -80,7 +80,7 @@ class Write:
         """The parentheses keep any other statement from running."""
         return f"({self._target.rest}\n)"
 
-    def _created(self, relation: "duckdb.DuckDBPyRelation") -> Rows:
+    def _created(self, relation: duckdb.DuckDBPyRelation) -> Rows:
         given = self._target.columns or []
         if len(given) > len(relation.columns):
             raise InvalidError(f"the statement names {len(given)} columns, but its query has {len(relation.columns)}")
@@ -92,7 +92,7 @@ class Write:
         fields = (field.with_metadata({**(field.metadata or {}), **source.metadata}) if source.metadata else field for field, source in pairs)
         return pa.schema(fields), batches
 
-    def _inserted(self, relation: "duckdb.DuckDBPyRelation", table: Description) -> "duckdb.DuckDBPyRelation":
+    def _inserted(self, relation: duckdb.DuckDBPyRelation, table: Description) -> duckdb.DuckDBPyRelation:
         names = relation.columns if self._target.by_name else self._target.columns or table.schema.names
         if len(names) != len(relation.columns):
             raise InvalidError(
@@ -103,7 +103,7 @@ class Write:
             raise InvalidError(f"the columns ({', '.join(names)}) name one twice")
         return self._as_columns(relation, table, fields)
 
-    def _as_columns(self, relation: "duckdb.DuckDBPyRelation", table: Description, fields: list[pa.Field]) -> "duckdb.DuckDBPyRelation":
+    def _as_columns(self, relation: duckdb.DuckDBPyRelation, table: Description, fields: list[pa.Field]) -> duckdb.DuckDBPyRelation:
         sources = text_columns_of(relation.columns, self.text_columns)
         columns = enumerate(zip(relation.types, sources, fields, strict=True), 1)
         values = (f"{assigned(f'#{at}', kind, source, table, field)} AS {quote_name(field.name)}" for at, (kind, source, field) in columns)

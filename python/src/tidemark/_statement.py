@@ -61,7 +61,7 @@ class Statement:
         """Returns the text from the token at an index on."""
         return self.text[self.tokens[at].start :] if at < len(self.tokens) else ""
 
-    def with_quoted_default(self) -> "Statement":
+    def with_quoted_default(self) -> Statement:
         """The server's default database is a reserved word of DuckDB."""
         found = (at for at, word in enumerate(self.words) if word == "default" and self.keyword(at + 1) == ".")
         return self.replaced(dict.fromkeys(found, '"default"'))
@@ -71,7 +71,7 @@ class Statement:
         return parse(self.with_quoted_default().text)
 
     @cached_property
-    def _final_query(self) -> "Statement | None":
+    def _final_query(self) -> Statement | None:
         """The end of a statement that is no query, from its first clause of one."""
         for at in self.outside_parentheses():
             if self.starts_query(at):
@@ -118,7 +118,7 @@ class Statement:
             outer = outer._final_query
         return nodes + list(walk(outer._document.get("statements")))
 
-    def with_numbered_parameters(self) -> "Statement":
+    def with_numbered_parameters(self) -> Statement:
         """Writes ? as $1 and so on, so that a part of the statement has the same parameters."""
         marks = [at for at in range(len(self.tokens)) if self.keyword(at) == "?"]
         return self.replaced({at: f" ${number} " for number, at in enumerate(marks, 1)})
@@ -196,11 +196,11 @@ class Statement:
             at += 2
         return rest[0], rest[at], temporary
 
-    def without_temporary(self) -> "Statement":
+    def without_temporary(self) -> Statement:
         token = next(token for token in self.tokens if token.text.lower() in ("temp", "temporary"))
         return Statement(self.text[: token.start] + self.text[token.end :])
 
-    def replaced(self, texts: Mapping[int, str]) -> "Statement":
+    def replaced(self, texts: Mapping[int, str]) -> Statement:
         """Returns the statement with other texts in the place of the tokens at some indexes."""
         parts = []
         end = 0

@@ -79,7 +79,7 @@ def _unquoted(text: str, start: int, bare: str, is_number: bool) -> Iterator[Tok
 
 
 @cache
-def _parser() -> "duckdb.DuckDBPyConnection":
+def _parser() -> duckdb.DuckDBPyConnection:
     """Returns a database that runs nothing of the user's."""
     connection: duckdb.DuckDBPyConnection = sys.modules["duckdb"].connect(
         config={"threads": 1, "enable_external_access": False}

@@ -38,12 +38,12 @@ class Table(ds.FileSystemDataset):
         self.name = source.name
         self.options = options
 
-    def where(self, filter: str) -> "Table":
+    def where(self, filter: str) -> Table:
         """Returns the rows that also match a filter, such as "month = 3 and carrier in ('UA', 'AA')"."""
         check_parentheses(filter)
         return Table(replace(self._source, where=both(self._source.where, filter)), self.options)
 
-    def select(self, *columns: str) -> "Table":
+    def select(self, *columns: str) -> Table:
         """Returns some of the columns."""
         source = replace(self._source, schema=select(self.schema, columns))
         if source.local is not None:
@@ -51,7 +51,7 @@ class Table(ds.FileSystemDataset):
             source = replace(source, unselected=(*source.unselected, *left_out))
         return Table(source, self.options)
 
-    def filter(self, expression: pc.Expression | str) -> "Table":
+    def filter(self, expression: pc.Expression | str) -> Table:
         """Is `where`, also for a pyarrow expression."""
         if isinstance(expression, str):
             return self.where(expression)
@@ -76,11 +76,11 @@ class Table(ds.FileSystemDataset):
         """Streams the rows without holding them in memory."""
         return self.scanner(columns, filter).to_reader()
 
-    def to_pandas(self, columns: Sequence[str] | None = None, filter: pc.Expression | None = None) -> "pd.DataFrame":
+    def to_pandas(self, columns: Sequence[str] | None = None, filter: pc.Expression | None = None) -> pd.DataFrame:
         """A column whose values pandas' usual type would change gets a nullable or Arrow type."""
         return _pandas.to_pandas(self.to_arrow(columns, filter))
 
-    def to_polars(self) -> "pl.LazyFrame":
+    def to_polars(self) -> pl.LazyFrame:
         """Returns a lazy frame, which reads the columns and rows that its query needs."""
         return _polars.scan(Table(_polars.with_storage_types(self._source), self.options))
 

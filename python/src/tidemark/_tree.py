@@ -32,7 +32,7 @@ _MAX_KEPT_TEMPLATE = 4000  # characters; one with the elements of an array may h
 class Tree:
     """Nodes are changed in place, so each goes on standing for its expression. One node may be in several places."""
 
-    def __init__(self, statement: Statement, document: Node, cursor: "Callable[[], duckdb.DuckDBPyConnection]" = _parser) -> None:
+    def __init__(self, statement: Statement, document: Node, cursor: Callable[[], duckdb.DuckDBPyConnection] = _parser) -> None:
         """document is the statement's verbose one. In cursor, DuckDB can plan the statement."""
         self.statement = statement
         self.is_changed = False

@@ -36,7 +36,7 @@ class View:
     reason: str
     lag: int | None  # the rows and changes of the sources that it lacks
     rounds: int
-    next: "View | None"  # the view that is being built to replace this one
+    next: View | None  # the view that is being built to replace this one
     written: str = ""  # the query as a client of PostgreSQL sent it, if that differs
     keep_expired: bool = False
 

@@ -85,7 +85,7 @@ class WatchedReader:
         with watchdog.watching(address, give_up):
             self._reader = opened.result()
 
-    def __iter__(self) -> "WatchedReader":
+    def __iter__(self) -> WatchedReader:
         return self
 
     def __next__(self) -> flight.FlightStreamChunk:

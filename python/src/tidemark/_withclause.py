@@ -19,7 +19,7 @@ _MAX_DEPTH = 24
 class _Named:
     query: Node
     columns: list[str]
-    visible: Mapping[str, "_Named | None"]  # None stands for the earlier rows of a recursive query
+    visible: Mapping[str, _Named | None]  # None stands for the earlier rows of a recursive query
     copies: int = 0
 
 

@@ -141,7 +141,7 @@ class PostgresQuery(Query):
         nulls = self._engine._cursor().sql(
             "SELECT " + ", ".join(f"NULL::{kind}" for kind in self._parameter_types().values())
         )
-        fields = map(self._with_hint, nulls.to_arrow_reader().schema, nulls.types)
+        fields = map(self._with_hint, nulls.to_arrow_reader().schema, nulls.types, strict=True)
         return pa.schema(field.with_name(number) for field, number in zip(fields, self._numbers, strict=True))
 
     def _parameter_types(self) -> dict[str, str]:
@@ -216,7 +216,7 @@ class PostgresQuery(Query):
     def _as_in_postgres(self, schema: pa.Schema) -> pa.Schema:
         names = renamed(self._columns, self._column_names)
         sources = origins(self._text, self._columns) if self._objects.has_tables else [""] * len(names)
-        fields = map(self._with_hint, schema, self._types, sources)
+        fields = map(self._with_hint, schema, self._types, sources, strict=True)
         return pa.schema(field.with_name(name) for field, name in zip(fields, names, strict=True))
 
     def _with_hint(self, field: pa.Field, kind: Any, origin: str = "") -> pa.Field:

@@ -29,7 +29,7 @@ class Totals:
 class _Total:
     function: str
     name: str  # in the parts
-    count: "_Total | None" = None  # of a sum that can become null again
+    count: _Total | None = None  # of a sum that can become null again
     column: str = ""  # of the view
 
 

@@ -75,7 +75,7 @@ class Program:
     former_columns: dict[str, str] = field(default_factory=dict)  # see the function of that name
 
     @staticmethod
-    def of(document: Document) -> "Program":
+    def of(document: Document) -> Program:
         program = Program(**{name: value for name, value in document.items() if name != "lookups"})
         program.scope = [Scope(**each) for each in document["scope"]]
         program.totals = Totals(**document["totals"]) if document["totals"] else None

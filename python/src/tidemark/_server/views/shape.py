@@ -85,7 +85,7 @@ class Relation:
     key: list[Column] | None = None  # those that tell the rows apart, if that is known; none for a single row
     has_unknown_columns: bool = False
     reads: list[Read] = field(default_factory=list)
-    select: "Select | None" = None  # one that gives the same rows, with an item for each column
+    select: Select | None = None  # one that gives the same rows, with an item for each column
 
     def find(self, names: list[str]) -> tuple[Column, list[str]] | None:
         """Returns the column that a reference begins with, and the fields after that."""
@@ -228,7 +228,7 @@ class Select:
         name = ".".join(expression.column_names).lower()
         return next((item for item in reversed(self.items) if item.alias.lower() == name), expression)
 
-    def flattened(self) -> "Select":
+    def flattened(self) -> Select:
         """Merges a SELECT that only computes columns from the groups of a subquery with that."""
         inner = self.source.select
         if inner is None or inner.groups is None or self.groups is not None or self.source.has_unknown_columns:

@@ -31,7 +31,7 @@ def unused_name(wanted: str, taken: list[str]) -> str:
 class Session:
     """Has a cursor to itself, whose temporary tables hold the steps of one task."""
 
-    def __init__(self, cursor: "duckdb.DuckDBPyConnection") -> None:
+    def __init__(self, cursor: duckdb.DuckDBPyConnection) -> None:
         self.cursor = cursor
         self._numbers = count()
         self._schemas = {"memory.main"}

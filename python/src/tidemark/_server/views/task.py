@@ -44,7 +44,7 @@ _KEEPS_CALLS = (
 _Opener = Callable[[str], tuple[Description, Source]]
 
 
-def answer(cursor: "duckdb.DuckDBPyConnection", database: Database, task: Document) -> tuple[Document, Rows]:
+def answer(cursor: duckdb.DuckDBPyConnection, database: Database, task: Document) -> tuple[Document, Rows]:
     session = Session(cursor)
     opened = cache(database._open)  # a query must be planned with the types for which it was translated
     if task["op"] == "translate":

@@ -40,7 +40,7 @@ class PlainViewWrite:
         self.dialect: Document | None = {}
 
     @staticmethod
-    def of(engine: Engine, statement: Statement) -> "PlainViewWrite | None":
+    def of(engine: Engine, statement: Statement) -> PlainViewWrite | None:
         target = target_of(statement) if statement.keyword(0) == "create" else None
         return PlainViewWrite(engine, target) if target and target.command == CREATE_PLAIN_VIEW else None
 
@@ -77,7 +77,7 @@ class PlainViewWrite:
         document |= {"schema": plain.encoded(rows_of(relation.limit(0))[0]), "columns": {"dialect": self.dialect}}
         # The session has translated the query for its own time zone, and perhaps before a source changed.
         view = plain.translated(PlainView(document), read)
-        schema = pa.schema(map(_with_postgres_type, view.description().schema, view.columns["types"].values()))
+        schema = pa.schema(map(_with_postgres_type, view.description().schema, view.columns["types"].values(), strict=True))
         return {"query": view.document["query"], "written": written, "sources": sources, "view_columns": view.columns}, schema
 
 

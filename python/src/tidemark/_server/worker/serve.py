@@ -262,7 +262,7 @@ def _current_views(views: PlainViews, describe: Callable[[str], Description]) ->
     return current_views(views, describe)
 
 
-def _read_requests(requests: "queue.SimpleQueue[bytes]") -> None:
+def _read_requests(requests: queue.SimpleQueue[bytes]) -> None:
     """Ends the process when the server has gone, also during a statement."""
     for line in sys.stdin.buffer:
         requests.put(line)
