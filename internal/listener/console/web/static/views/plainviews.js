@@ -12,6 +12,6 @@ export function plainViewList() {
     { title: "Name", value: (v) => v.name, cell: (v) => h("a", { href: href("sql", { statement: firstRows(v.name) }) }, visible(v.name)) },
     { title: "Sources", value: (v) => (v.sources ?? []).join(", ") },
     { title: "Query", cell: (v) => h("details", {}, h("summary", {}, "Show the query"), snippet(v.written)) },
-    { title: "Graph", cell: lineageLink },
+    { title: "Graph", cell: (v) => lineageLink(v) },
   ]);
 }
