@@ -54,8 +54,7 @@ func (c *call) describeGroups(req *kmsg.DescribeGroupsRequest) (answer, error) {
 // print.
 func groupMessage(err error, group string) *string {
 	if errors.Is(err, coordinator.ErrGroupNotFound) {
-		text := "Group " + group + " not found."
-		return &text
+		return message(&codedError{codeOf(err), "Group " + group + " not found."})
 	}
 	return message(err)
 }

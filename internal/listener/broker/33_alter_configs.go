@@ -42,12 +42,10 @@ func (c *call) replaceConfigs(req *kmsg.AlterConfigsRequest) (answer, error) {
 
 func replacement(r kmsg.AlterConfigsRequestResource) configChange {
 	ch := configChange{resource: int8(r.ResourceType), name: r.ResourceName}
-	var values []*string
 	var null []string
 	overrides := map[string]string{}
 	for _, s := range r.Configs {
 		ch.keys = append(ch.keys, s.Name)
-		values = append(values, s.Value)
 		if s.Value == nil {
 			null = append(null, s.Name)
 			continue
@@ -55,7 +53,7 @@ func replacement(r kmsg.AlterConfigsRequestResource) configChange {
 		overrides[s.Name] = *s.Value
 		ch.summary = append(ch.summary, s.Name+"="+*s.Value)
 	}
-	ch.checked = checkKeys(ch.keys, values)
+	ch.checked = checkKeys(ch.keys)
 	switch {
 	case ch.resource == resourceBrokerLogger:
 		ch.checked = &codedError{codeInvalidRequest, "Unknown resource type 8"}

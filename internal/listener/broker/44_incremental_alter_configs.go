@@ -67,17 +67,15 @@ func (c *call) incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest)
 
 func increment(r kmsg.IncrementalAlterConfigsRequestResource) configChange {
 	ch := configChange{resource: int8(r.ResourceType), name: r.ResourceName}
-	var values []*string
 	var null []string
 	for _, s := range r.Configs {
 		ch.keys = append(ch.keys, s.Name)
-		values = append(values, s.Value)
 		ch.summary = append(ch.summary, summarizeSetting(s))
 		if s.Value == nil && int8(s.Op) != opDelete {
 			null = append(null, s.Name)
 		}
 	}
-	ch.checked = checkKeys(ch.keys, values)
+	ch.checked = checkKeys(ch.keys)
 	if ch.checked == nil && null != nil {
 		ch.checked = nullValues(null)
 	}

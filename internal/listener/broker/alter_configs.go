@@ -32,9 +32,6 @@ type configChange struct {
 // exist or is not a list.
 type presentList func(name string, op int8) (string, error)
 
-// maxConfigValue is the longest value of a setting in bytes, as in Kafka.
-const maxConfigValue = 32767
-
 // alterConfigs changes settings, each resource as a whole and independently of the others, and returns an error or nil
 // for each.
 func (c *call) alterConfigs(changes []configChange, validateOnly bool) []error {
@@ -204,17 +201,14 @@ func (c *call) refuseLoggerChange(ch *configChange) error {
 	return &codedError{codeInvalidConfig, "Logger " + ch.keys[0] + " does not exist!"}
 }
 
-// checkKeys refuses a repeated setting and a value that is too long.
-func checkKeys(keys []string, values []*string) error {
+// checkKeys refuses a repeated setting.
+func checkKeys(keys []string) error {
 	seen := make(map[string]bool, len(keys))
-	for i, key := range keys {
+	for _, key := range keys {
 		if seen[key] {
 			return &codedError{codeInvalidRequest, "Error due to duplicate config keys"}
 		}
 		seen[key] = true
-		if values[i] != nil && len(*values[i]) > maxConfigValue {
-			return &codedError{codeInvalidConfig, fmt.Sprintf("The value of %s is longer than %d bytes.", key, maxConfigValue)}
-		}
 	}
 	return nil
 }

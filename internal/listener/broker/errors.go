@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -311,7 +312,7 @@ func message(err error) *string {
 	if err == nil {
 		return nil
 	}
-	text := err.Error()
+	text := fmt.Sprintf("%.8000s", err) // it may quote a request, and a response has no string above 32767 bytes
 	if _, ofFiles := err.(*partition.StorageError); ofFiles && !errors.Is(err, partition.ErrLowDisk) {
 		text = "the server's storage failed; its log says how"
 		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {

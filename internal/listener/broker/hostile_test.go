@@ -231,6 +231,19 @@ func TestT35_ARequestThatInflatesTooMuchIsRefused(t *testing.T) {
 	require.ErrorIs(t, r.events.refused[0].Err, errInflated)
 }
 
+func TestAStringThatNoResponseCouldRepeatIsRefused(t *testing.T) {
+	r := newRig(t)
+	c := r.dial()
+	frame := []byte{0, 42, 0, 2, 0, 0, 0, 1, 0, 1, 'x', 0, 2} // DeleteGroups of one group
+	frame = binary.AppendUvarint(frame, 1+32768)
+	frame = append(frame, make([]byte, 32768+1)...) // its name, and no tags
+	_, err := c.conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(frame))), frame...))
+	require.NoError(t, err)
+	c.requireClosed()
+	require.Equal(t, backend.ClosedRefused, r.events.closing(t, 1).Reason)
+	require.ErrorIs(t, r.events.refused[0].Err, errLongString)
+}
+
 func TestTheShapesAreThoseOfKmsg(t *testing.T) {
 	topic := &backend.Topic{Name: "some.topic", ID: backend.TopicID{1}}
 	for _, a := range apiTable() {

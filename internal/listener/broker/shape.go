@@ -78,7 +78,11 @@ func costOfNaming(topics iter.Seq[*backend.Topic]) (cost int64) {
 	return cost
 }
 
-var errInflated = errors.New("the request would take too much memory decoded")
+var (
+	errInflated = errors.New("the request would take too much memory decoded")
+	// Kafka reads no longer string either, and no response could repeat one.
+	errLongString = errors.New("the request has a string of more than 32767 bytes")
+)
 
 // cost estimates how many bytes of memory a request takes beyond its own. It fails when that is more than limit, and when
 // the request does not parse.
@@ -112,6 +116,9 @@ func (m *meter) fields(s shape) {
 			m.skip(f.width)
 		case textField:
 			n := max(m.length(2), 0)
+			if n > math.MaxInt16 {
+				m.refuse(errLongString)
+			}
 			m.skip(n)
 			m.add(textCost + int64(n))
 		case blobField:
@@ -138,8 +145,14 @@ func (m *meter) list(f *field) {
 }
 
 func (m *meter) add(n int64) {
-	if m.total += n; m.total > m.limit && m.err == nil {
+	if m.total += n; m.total > m.limit {
+		m.refuse(errInflated)
+	}
+}
+
+func (m *meter) refuse(err error) {
+	if m.err == nil {
 		m.fail()
-		m.err = errInflated
+		m.err = err
 	}
 }
