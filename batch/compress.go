@@ -146,7 +146,7 @@ func newZstdEncoder(level int) (encoder, error) {
 	if level == 0 {
 		level = 3
 	}
-	speed := zstd.EncoderLevelFromZstd(level)
+	speed := min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression) // an encoder above it takes 30 MB
 	if e, ok := idleZstd[speed].Get().(*zstdEncoder); ok {
 		return e, nil
 	}
