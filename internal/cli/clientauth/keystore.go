@@ -3,11 +3,13 @@ package clientauth
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 	"software.sslmate.com/src/go-pkcs12"
@@ -78,8 +80,11 @@ func openJKS(data []byte, password string) (keystore.KeyStore, error) {
 }
 
 func jksCertificates(data []byte, password string) ([]*x509.Certificate, error) {
+	if password == "" { // as in Java: no password, no integrity check
+		data = withDigestOfNoPassword(data)
+	}
 	store, err := openJKS(data, password)
-	if err != nil && (password != "" || err.Error() != "got invalid digest") { // as in Java: no password, no integrity check
+	if err != nil {
 		return nil, err
 	}
 	var der []byte
@@ -89,6 +94,13 @@ func jksCertificates(data []byte, password string) ([]*x509.Certificate, error) 
 		}
 	}
 	return x509.ParseCertificates(der)
+}
+
+// withDigestOfNoPassword replaces the digest that ends a JKS file. It is that of the password, a fixed phrase and the content.
+func withDigestOfNoPassword(data []byte) []byte {
+	content := data[:max(len(data)-sha1.Size, 0)]
+	digest := sha1.Sum(slices.Concat([]byte("Mighty Aphrodite"), content))
+	return slices.Concat(content, digest[:])
 }
 
 func jksKeyPair(data []byte, password, keyPassword string) (pair tls.Certificate, err error) {
