@@ -31,7 +31,7 @@ const (
 		SpanKind string, Duration int64, StatusCode string, StatusMessage string, SpanAttributes map<string, string>,
 		Events list<struct<Timestamp timestamp(ns, UTC), Name string, Attributes map<string, string>, DroppedAttributesCount int64>>,
 		Links list<struct<TraceId string, SpanId string, TraceState string, Attributes map<string, string>, Flags int64, DroppedAttributesCount int64>>,
-		Flags int64, DroppedAttributesCount int64, DroppedEventsCount int64, DroppedLinksCount int64`
+		Flags int64, DroppedAttributesCount int64, DroppedEventsCount int64, DroppedLinksCount int64, SpanType string`
 	pointColumns = `TimeUnix timestamp(ns, UTC), StartTimeUnix timestamp(ns, UTC), MetricName string, MetricType string, MetricUnit string,
 		MetricDescription string, Attributes map<string, string>, Flags int64, AggregationTemporality string, IsMonotonic bool,
 		Value float64, IntValue int64, Count uint64, Sum float64, Min float64, Max float64, BucketCounts list<uint64>, ExplicitBounds list<float64>,
@@ -231,7 +231,7 @@ func (t *table) addSpan(s *tracepb.Span) {
 	t.addRow(timeOf(cmp.Or(s.StartTimeUnixNano, s.EndTimeUnixNano, t.arrival)), hex.EncodeToString(s.TraceId), hex.EncodeToString(s.SpanId),
 		hex.EncodeToString(s.ParentSpanId), s.TraceState, s.Name, nameOf(s.Kind, "Unspecified", "Internal", "Server", "Client", "Producer", "Consumer"),
 		duration, nameOf(s.Status.GetCode(), "Unset", "Ok", "Error"), s.Status.GetMessage(), attributesOf(s.Attributes), events, links,
-		int64(s.Flags), int64(s.DroppedAttributesCount), int64(s.DroppedEventsCount), int64(s.DroppedLinksCount))
+		int64(s.Flags), int64(s.DroppedAttributesCount), int64(s.DroppedEventsCount), int64(s.DroppedLinksCount), s.Type)
 }
 
 // appendValue takes nil, or the Go type of the builder's values. A list of structs is a slice of their fields' values.
