@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"math/big"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -42,6 +43,13 @@ type namedList struct {
 
 // Type returns the name for the help.
 func (v namedList) Type() string { return v.name }
+
+// IsOutOfRange reports whether an integer flag has refused an integer. pflag would only say that it must be one.
+func IsOutOfRange(invalid *pflag.InvalidValueError) bool {
+	_, isInteger := new(big.Int).SetString(invalid.GetValue(), 0)
+	kind := libraryType(invalid.GetFlag().Value)
+	return isInteger && (strings.HasPrefix(kind, "int") || strings.HasPrefix(kind, "uint"))
+}
 
 // CompleteWords makes the shell offer words for the value of a flag.
 func CompleteWords(c *cobra.Command, flag string, words ...string) {

@@ -2,7 +2,6 @@ package command
 
 import (
 	"errors"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -27,19 +26,12 @@ var foreignArguments = map[string]string{"t": "TOPIC", "topic": "TOPIC", "g": "G
 
 // flagError explains a flag error, and suggests a name for an unknown flag.
 func flagError(c *cobra.Command, args []string, err error) error {
-	var unknown *pflag.NotExistError
-	var invalid *pflag.InvalidValueError
-	var number *strconv.NumError
-	switch {
-	case errors.As(err, &unknown):
-	case !errors.As(err, &invalid) || !errors.As(err, &number):
-		return cli.Usagef(c, "%v", err)
-	case errors.Is(number, strconv.ErrRange):
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok && cli.IsOutOfRange(invalid) {
 		return cli.Usagef(c, "--%s cannot be %s: it is out of range", invalid.GetFlag().Name, invalid.GetValue())
-	case invalid.GetFlag().Value.Type() == "bool":
-		return cli.Usagef(c, "--%s is true or false, not %q", invalid.GetFlag().Name, invalid.GetValue())
-	default:
-		return cli.Usagef(c, "--%s is a number, not %q", invalid.GetFlag().Name, invalid.GetValue())
+	}
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
+		return cli.Usagef(c, "%v", err)
 	}
 	name := unknown.GetSpecifiedName()
 	if (name == "s" || name == "server") && c.Flags().Lookup("flight") != nil {

@@ -52,9 +52,9 @@ func TestAMistakeInTheCallIsExitCodeTwoAndSaysWhereToLook(t *testing.T) {
 		"log dump":                               "tidemark log dump needs PATH",
 		"topic list --bootstrap-server a:1":      "unknown flag: --bootstrap-server; it is --server here",
 		"consume a --max-messages 3":             "unknown flag: --max-messages; it is --max here",
-		"topic create a --partitions many":       `--partitions is a number, not "many"`,
+		"topic create a --partitions many":       `"many" for "-p, --partitions" flag: must be an integer`,
 		"topic create a -p 99999999999":          "--partitions cannot be 99999999999: it is out of range",
-		"consume a --keys=some":                  `--keys is true or false, not "some"`,
+		"consume a --keys=some":                  `"some" for "-k, --keys" flag: must be true or false`,
 	} {
 		t.Run(call, func(t *testing.T) {
 			got := tidemark(t, "", strings.Fields(call)...)

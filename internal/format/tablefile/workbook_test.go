@@ -59,7 +59,11 @@ func TestDecimalCommasInTextCellsLeaveNumberCellsAlone(t *testing.T) {
 }
 
 func TestAComputedAmountFitsADecimalColumn(t *testing.T) {
-	data := workbookOf(t, [][]any{{"a", "b"}, {3.3000000000000003, 3.3000000000000003}}, func(*excelize.File) {})
+	data := workbookOf(t, [][]any{{"a", "b"}}, func(f *excelize.File) {
+		for _, cell := range []string{"A2", "B2"} {
+			require.NoError(t, f.SetCellFloat("Sheet1", cell, 3.3000000000000003, 16, 64))
+		}
+	})
 	out, _, err := convert(t, data, "a decimal(9, 2), b float64", "csv", Options{})
 	require.NoError(t, err)
 	require.Equal(t, "a,b\n3.30,3.3000000000000003\n", out)

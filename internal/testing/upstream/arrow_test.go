@@ -84,11 +84,9 @@ func TestArrowCannotTakeRowsOfAUnion(t *testing.T) {
 }
 
 func TestArrowRefusesColumnsThatItsOwnReaderReturns(t *testing.T) {
-	for _, column := range []arrow.Array{array.NewNull(3), fromJSON(t, arrow.DenseUnionOf(fields, []arrow.UnionTypeCode{0, 1}), "[]")} {
-		read, err := throughIPC(column)
-		require.NoError(t, err)
-		require.Error(t, try(func() error { return array.ValidateFull(read) }), "remove the case of %s from arrowbatch.normalize", column.DataType())
-	}
+	read, err := throughIPC(array.NewNull(3))
+	require.NoError(t, err)
+	require.Error(t, try(func() error { return array.ValidateFull(read) }), "remove the case of null arrays from arrowbatch.normalize")
 }
 
 func TestArrowsSafeCastOverflowsWithoutAnError(t *testing.T) {

@@ -104,7 +104,7 @@ func Open(ctx context.Context, rawURL string, o Options) (*Store, error) {
 	s.checksums = u.Scheme == "s3" && query.Get("request_checksum_calculation") != "when_required"
 	s.isDirectoryBucket = u.Scheme == "s3" && strings.HasSuffix(u.Host, "--x-s3")
 	if isS3 {
-		configure(client, query, sockets, s.timeout)
+		configure(client, sockets, s.timeout)
 		s.s3 = newS3Bucket(client, u.Host, prefix, query, s.part, s.checksums)
 		s.s3.timeout = s.timeout
 		s.batch = &batchDeleter{s3Bucket: s.s3}

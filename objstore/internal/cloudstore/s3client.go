@@ -5,10 +5,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
-	"net/url"
 	"os"
 	"strconv"
-	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
@@ -24,9 +22,8 @@ import (
 // connect anew.
 const idleConnections = 1100
 
-// configure replaces, in place, the client that gocloud.dev made and has not used yet. It keeps more connections, and has the
-// options of the URL that gocloud.dev checks but drops when it assumes a role.
-func configure(client *s3.Client, query url.Values, sockets *connections, t timeout) {
+// configure replaces, in place, the client that gocloud.dev made and has not used yet. It keeps more connections.
+func configure(client *s3.Client, sockets *connections, t timeout) {
 	*client = *s3.New(client.Options(), func(o *s3.Options) {
 		if buildable, ok := o.HTTPClient.(*awshttp.BuildableClient); ok {
 			o.HTTPClient = buildable.WithTransportOptions(func(t *http.Transport) {
@@ -39,24 +36,6 @@ func configure(client *s3.Client, query url.Values, sockets *connections, t time
 		o.Retryer = retry.AddWithMaxBackoffDelay(o.Retryer, MaxLibraryDelay)
 		if n, _ := strconv.Atoi(os.Getenv("AWS_MAX_ATTEMPTS")); n > 0 { // ignored by gocloud.dev's retryer
 			o.RetryMaxAttempts = n
-		}
-		if on, _ := strconv.ParseBool(query.Get("fips")); on {
-			o.EndpointOptions.UseFIPSEndpoint = aws.FIPSEndpointStateEnabled
-		}
-		if on, _ := strconv.ParseBool(query.Get("dualstack")); on {
-			o.EndpointOptions.UseDualStackEndpoint = aws.DualStackEndpointStateEnabled
-		}
-		switch strings.ToLower(query.Get("request_checksum_calculation")) {
-		case "when_required":
-			o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
-		case "when_supported":
-			o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenSupported
-		}
-		switch strings.ToLower(query.Get("response_checksum_validation")) {
-		case "when_required":
-			o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
-		case "when_supported":
-			o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenSupported
 		}
 	})
 }

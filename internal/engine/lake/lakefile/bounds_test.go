@@ -46,7 +46,9 @@ func writeUUIDs(t *testing.T, groups [][]uuid.UUID) (lakefile.Metrics, *lakefile
 	)
 	for _, ids := range groups {
 		column := extensions.NewUUIDBuilder(memory.DefaultAllocator)
-		column.AppendValues(ids, nil)
+		for _, id := range ids {
+			column.AppendBytes(id)
+		}
 		column.AppendNull()
 		batches = append(batches, array.NewRecordBatch(schema, []arrow.Array{column.NewArray()}, int64(len(ids)+1)))
 		all = append(all, ids...)

@@ -9,8 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 )
 
-// compact returns a column in which no null list has elements, which Arrow allows and the Parquet writer does not. A
-// nested one starts at offset 0 at every depth.
+// compact returns a column that starts at offset 0 at every depth, and has no elements below a null list, which encode might refuse.
 func compact(rows arrow.RecordBatch, at int) (arrow.Array, error) {
 	column := rows.Column(at)
 	if !arrow.IsNested(column.DataType().ID()) {

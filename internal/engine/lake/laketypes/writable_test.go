@@ -40,7 +40,6 @@ func throughParquet(column arrow.Array) (text string) {
 // Each case makes the middle of three rows null and leaves its values below it, as Arrow allows.
 func TestValuesBelowANullAreStillMiswrittenByArrowGoAndNotAfterEncode(t *testing.T) {
 	for _, c := range []struct{ workaround, column, rows string }{
-		{"compact", "list<int64>", "[[1]] [[2]] [[3]]"},
 		{"spreadNulls", "struct<d decimal(20, 0)>", `[{"d":"1"}] [{"d":"2"}] [{"d":"3"}]`},
 	} {
 		schema := oneColumn(typeOf(c.column))

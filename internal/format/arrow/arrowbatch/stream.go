@@ -84,15 +84,11 @@ func (d *StreamDecoder) Decode(m Message) (rows arrow.RecordBatch, err error) {
 	return rows, validate(rows)
 }
 
-// normalize clears unused offsets, and gives null arrays and empty dense unions the buffers that arrow-go's validation
-// wants and its reader leaves out.
+// normalize clears unused offsets, and gives null arrays the buffer that arrow-go's validation wants and its reader leaves out.
 func normalize(data *array.Data) {
 	clearUnusedOffsets(data.DataType(), data.Len(), data.Buffers())
 	if data.DataType().ID() == arrow.NULL {
 		data.Reset(arrow.Null, data.Len(), []*memory.Buffer{nil}, nil, data.Len(), 0)
-	}
-	if data.DataType().ID() == arrow.DENSE_UNION && data.Len() == 0 {
-		data.Buffers()[2] = memory.NewBufferBytes([]byte{})
 	}
 	if dictionary, _ := data.Dictionary().(*array.Data); dictionary != nil {
 		normalize(dictionary)
