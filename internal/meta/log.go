@@ -139,6 +139,10 @@ func (l *Log) WaitApplied(ctx context.Context, index uint64) (*State, error) {
 // matches [ErrOutcomeUnknown] too. After ctx ended later, or after a stop, the error also matches [ErrOutcomeUnknown]:
 // some or all of the commands may be in the log.
 func (l *Log) Propose(ctx context.Context, commands ...Command) ([]Result, error) {
+	return l.propose(ctx, nil, commands)
+}
+
+func (l *Log) propose(ctx context.Context, check func(*State) error, commands []Command) ([]Result, error) {
 	if len(commands) == 0 || ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -147,6 +151,7 @@ func (l *Log) Propose(ctx context.Context, commands ...Command) ([]Result, error
 	if err != nil {
 		return nil, err
 	}
+	r.check = check
 	select {
 	case l.requests <- r:
 	case <-ctx.Done():
@@ -182,7 +187,14 @@ func (l *Log) Do(ctx context.Context, command Command) (Result, error) {
 
 // DoAll is [Log.Do] for any number of commands. One that is rejected does not keep the others from being applied.
 func (l *Log) DoAll(ctx context.Context, commands ...Command) error {
-	results, err := l.Propose(ctx, commands...)
+	return l.DoIf(ctx, nil, commands...)
+}
+
+// DoIf is [Log.DoAll] on a condition that no command can state. Each entry with the commands directly follows a state for which check
+// has returned nil, however long the append is delayed. Otherwise the error matches that of check, which may have seen an outdated state.
+// check runs on the log's goroutine, so it must not block. It may be nil.
+func (l *Log) DoIf(ctx context.Context, check func(*State) error, commands ...Command) error {
+	results, err := l.propose(ctx, check, commands)
 	for _, r := range results {
 		if err == nil {
 			err = r.Err()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -97,6 +99,41 @@ func TestMP3_ACallerReadsItsOwnWrites(t *testing.T) {
 	results, err := l.Propose(background)
 	require.NoError(t, err)
 	require.Empty(t, results)
+}
+
+func TestACheckSeesEveryCommandBeforeItsOwnAndRefusesNoOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		metadata := metatest.NewMemory("c")
+		g := newGated(metadata.Join())
+		l, other := open(t, g, meta.Options{}), open(t, metadata.Join(), meta.Options{})
+		errPresent := errors.New("the key is present")
+		var callers sync.WaitGroup
+		putUnless := func(key, absent string, want error) {
+			var check func(*meta.State) error
+			if absent != "" {
+				check = func(s *meta.State) error {
+					if _, exists := s.Get(absent); exists {
+						return errPresent
+					}
+					return nil
+				}
+			}
+			callers.Go(func() { require.ErrorIs(t, l.DoIf(background, check, put(key, "v")), want, key) })
+			synctest.Wait()
+		}
+		putUnless("overtaken", "foreign", errPresent)
+		require.NoError(t, other.DoAll(background, put("foreign", "v")))
+		putUnless("before", "", nil)
+		putUnless("queued", "before", errPresent)
+		putUnless("after", "", nil)
+		putUnless("allowed", "queued", nil)
+		close(g.let)
+		for range 4 { // the lost race, and an entry for each that succeeds
+			<-g.arrived
+		}
+		callers.Wait()
+		require.Equal(t, []string{"after", "allowed", "before", "foreign"}, slices.Sorted(maps.Keys(maps.Collect(l.View().List("")))))
+	})
 }
 
 func TestMP1_CommandsThatWaitShareAnEntry(t *testing.T) {

@@ -21,8 +21,9 @@ const (
 
 // request is one call of Propose.
 type request struct {
-	commands [][]byte // encoded
-	next     int      // the first command that is in no entry yet
+	commands [][]byte           // encoded
+	check    func(*State) error // see [Log.DoIf]; may be nil
+	next     int                // the first command that is in no entry yet
 	results  []Result
 	err      error
 	answered chan struct{} // closed when results and err are final
@@ -60,8 +61,9 @@ type group struct {
 	commands [][]byte
 	size     int
 	shares   []share
-	index    uint64 // where it was last proposed; 0 before the first attempt
-	settled  bool   // applied here, or its outcome can no longer be learned
+	check    func(*State) error // of its only request, or nil
+	index    uint64             // where it was last proposed; 0 before the first attempt
+	settled  bool               // applied here, or its outcome can no longer be learned
 }
 
 // proposer is the log's one goroutine: it applies what is in the log and appends what callers propose. Everything in it
@@ -215,7 +217,8 @@ func (p *proposer) proposeAll(ctx context.Context) error {
 	}
 }
 
-// nextGroup takes commands from the queue, in order, as many as fit in one entry.
+// nextGroup takes commands from the queue, in order, as many as fit in one entry. A request with a check shares no entry: the check
+// would not see the commands before it, and its failure would refuse those after it.
 func (p *proposer) nextGroup() *group {
 	g := &group{nonce: p.nonce, epoch: p.epoch, size: entryHeaderSize + crcSize}
 	for len(p.queue) > 0 {
@@ -224,6 +227,10 @@ func (p *proposer) nextGroup() *group {
 			p.queue = p.queue[1:]
 			continue
 		}
+		if len(g.shares) > 0 && (r.check != nil || g.check != nil) {
+			break
+		}
+		g.check = r.check
 		for r.next < len(r.commands) && len(g.commands) < MaxCommands {
 			c := r.commands[r.next]
 			if g.size+len(c) > p.log.o.MaxEntryBytes {
@@ -257,6 +264,12 @@ func (p *proposer) settle(ctx context.Context, g *group) error {
 			return nil
 		}
 		if next := p.state.index + 1; g.index != next {
+			if g.check != nil {
+				if err := g.check(p.state); err != nil { // any earlier attempt was for an index that somebody else has taken
+					p.refuse(g, err)
+					return nil
+				}
+			}
 			g.index = next
 			if data, entry, err = p.frame(g); err != nil {
 				return err
