@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/changelogmap"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
@@ -282,36 +283,56 @@ func (p *promotion) rewindForced(ctx context.Context, topics []*mirrorstate.Topi
 	if err := jobrecord.CatchUp(ctx, p.host.options.Meta); err != nil {
 		return err
 	}
-	var commands []meta.Command
 	for _, t := range forced {
-		commands = append(commands, p.missingRewinds(t, nowMs)...)
+		if err := rewindAtEnds(ctx, p.host.options.Meta, t, nowMs); err != nil {
+			return err
+		}
 	}
-	return p.host.options.Meta.DoAll(ctx, commands...)
+	return nil
 }
 
-// missingRewinds returns the commands that record a rewind at each end of a topic and begin its leader epoch, unless that is done.
-func (p *promotion) missingRewinds(t *mirrorstate.Topic, nowMs int64) (commands []meta.Command) {
-	served, isServed := p.host.options.Backend.Topics().ByID(t.ID) // has the epochs of object topics too
-	view := p.host.options.Meta.View()
+// rewindAtEnds records a rewind at each end of a topic and begins its leader epoch, unless that is done. It fails if an election begins
+// that epoch first: a share group that was loaded in it would count as rewound already.
+func rewindAtEnds(ctx context.Context, log *meta.Log, t *mirrorstate.Topic, nowMs int64) error {
+	view := log.View()
 	topic, exists := view.TopicByID(t.ID)
-	if !isServed || !exists {
+	if !exists {
 		return nil
 	}
-	var next int32
-	for _, at := range served.Partitions {
-		next = max(next, at.LeaderEpoch+1)
-	}
+	epochs := leaderEpochs(view, topic)
+	next := slices.Max(epochs) + 1
+	var commands []meta.Command
 	for index, end := range t.Ends {
 		history := rewindstate.Of(view, topic, int32(index))
 		rewound, found := history.EndAfter(-1)
-		if !found || rewound > end || history.Epoch() > served.Partitions[index].LeaderEpoch {
+		if !found || rewound > end || history.Epoch() > epochs[index] {
 			commands = append(commands, rewindstate.Mark{Topic: t.ID, Partition: int32(index), Epoch: next}.Record(nowMs, 0, end)...)
 		}
 	}
 	if len(commands) == 0 {
 		return nil
 	}
-	return append(commands, meta.RaiseLeaderEpochsTo{ID: t.ID, Epoch: next})
+	checkNotBegun := func(head *meta.State) error {
+		if topic, exists := head.TopicByID(t.ID); exists && slices.Max(leaderEpochs(head, topic)) >= next {
+			return waitFor("the leaders of topic %q are changing", t.Name)
+		}
+		return nil
+	}
+	return log.DoIf(ctx, checkNotBegun, append(commands, meta.RaiseLeaderEpochsTo{ID: t.ID, Epoch: next})...)
+}
+
+// leaderEpochs returns them by partition. An object topic has those of its buckets.
+func leaderEpochs(view *meta.State, topic *meta.Topic) (epochs []int32) {
+	table, isObjectTopic := view.ObjectTopicTable(topic.ID)
+	for index := range topic.Partitions() {
+		epoch := topic.LeaderEpoch(index)
+		if isObjectTopic {
+			bucket, _ := view.Bucket(changelogmap.Map{Table: table}.Partition(index).Bucket)
+			epoch = int32(max(bucket.LeaderEpoch, 0))
+		}
+		epochs = append(epochs, epoch)
+	}
+	return epochs
 }
 
 // seal ends the mirroring of the logs that this node leads in topics that are being promoted, and reports those that are done.
