@@ -90,6 +90,41 @@ func TestEveryOrderOfAStatementsSwapAndTheLossOfItsLock(t *testing.T) {
 	})
 }
 
+// The statement's node is not the buckets' leader. Nothing drops its load.
+func TestEveryOrderOfAStatementsSwapAndTheRestartOfItsNode(t *testing.T) {
+	const node = hosttest.NodeID + 1
+	orders.Explore(t, orders.Bound{Faults: sweep.Count(1, 2), Samples: 10}, func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		leader := newRig(w.T, hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), mem.New()), dayAndN, protocol.Options{})
+		start := func(incarnation byte) (epoch int64) {
+			registered, err := leader.node.Meta.Do(leader.ctx, meta.RegisterNode{Node: node, ExpectedEpoch: -1, Incarnation: [16]byte{incarnation}})
+			require.NoError(w.T, err)
+			return int64(registered.ID)
+		}
+		leader.write(dayAndN, "[1,1] [1,2]")
+		old := leader.table()
+		leader.stop()
+		l := leader.lock(old)
+		l.Node, l.NodeEpoch = node, start(1)
+		var change tablecatalog.Change
+		change.PutLoad(l)
+		require.NoError(w.T, leader.node.Catalog.Commit(leader.ctx, &change))
+		leader.startChanges(leader.plannedChanges("", "[1,1]"))
+		owner := leader.connect(w.OpenLog("A", metadata))
+		var seen meta.TableID
+		w.Step("A", "copies and swaps", func(ctx context.Context) { owner.own(ctx, old.ID) })
+		w.Step("B", "restarts, and looks at the table", func(context.Context) {
+			start(2)
+			seen = leader.table().ID
+		})
+		w.Settle()
+		leader.own(leader.ctx, old.ID)
+		if now := leader.table(); now.ID != seen || now.Lifecycle.Phase != tablecatalog.Ordinary {
+			w.Failf("the table was %d after the restart, and is now %d in phase %q", seen, now.ID, now.Lifecycle.Phase)
+		}
+	})
+}
+
 // The table that got the moved stream is replaced in turn, or gets a lake. Either could take the rows from the first old table.
 func TestEveryOrderOfTheExpiryOfAnOldTableThatReadsAMovedStream(t *testing.T) {
 	for name, endanger := range map[string]func(*rig){"rebuild": func(r *rig) { r.rebuildWithShortKeep() }, "lake": (*rig).addLake} {

@@ -120,11 +120,15 @@ func (a *attempt) expectStatement(change *tablecatalog.Change) error {
 	}
 	view := a.o.Meta.View()
 	l, found := tablecatalog.FindLoad(view, a.record.Changes.Load)
-	if !found || !l.HasLiveNode(view) {
-		return &StopError{Reason: "its statement was cut off"}
+	checkNode := func(state *meta.State) error {
+		if !found || !l.HasLiveNode(state) {
+			return &StopError{Reason: "its statement was cut off"}
+		}
+		return nil
 	}
 	change.ExpectLoad(l)
-	return nil
+	change.Check = checkNode // the load outlasts its node until a job has dropped it
+	return checkNode(view)
 }
 
 // copyAdded writes the rows that a statement adds. The staged buckets take each once, as they do those of the old table.

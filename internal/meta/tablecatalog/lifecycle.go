@@ -153,6 +153,8 @@ func (c *Catalog) ExpectOwned(change *Change, owner *Table) []*Table {
 // Callers may add their own keys to Command.
 type Change struct {
 	Command meta.ChangeTables
+	// Check is a further condition, as in [meta.Log.DoIf]. It may be nil.
+	Check func(*meta.State) error
 }
 
 // Expect makes the change depend on a table's name, columns, buckets and options.
@@ -199,7 +201,7 @@ func (c *Catalog) Stage(change *Change, name string, owner *Table, schema *arrow
 // Commit makes a change. A concurrent change is a [meta.ConfigConflict], and a name that is taken an [ErrExists].
 func (c *Catalog) Commit(ctx context.Context, change *Change) error {
 	defer c.announceSince(c.log.View())
-	_, err := c.log.Do(ctx, change.Command)
+	err := c.log.DoIf(ctx, change.Check, change.Command)
 	if rejection, ok := errors.AsType[*meta.Rejection](err); ok && errors.Is(err, meta.TableExists) {
 		return fmt.Errorf("%w: %s", ErrExists, rejection.Detail)
 	}
