@@ -143,8 +143,7 @@ func (l *load) lock() error {
 		if err != nil || record.Locked != 0 {
 			return err
 		}
-		node, _ := s.o.Meta.View().Node(s.o.NodeID)
-		record.NodeEpoch = node.Epoch
+		record.NodeEpoch = s.o.NodeEpoch() // the metadata may have that of a successor
 		change := &tablecatalog.Change{}
 		change.Expect(t)
 		change.Lock(&record, t.ID)

@@ -170,6 +170,39 @@ func TestEveryOrderOfAStartThatDropsTemporaryTablesAndASuccessor(t *testing.T) {
 	})
 }
 
+// A is a process of another node than the buckets' leader. A rebuild swaps only for a lock whose node is live.
+func TestEveryOrderOfAStatementsLockAndASuccessor(t *testing.T) {
+	const node = hosttest.NodeID + 1
+	orders.Explore(t, orders.Bound{Faults: 1}, func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), mem.New())
+		leader := newRig(w.T, n, n.Meta, n.Catalog)
+		table := leader.create(protocol.Options{})
+		start := func(incarnation byte) (epoch int64) {
+			registered, err := n.Meta.Do(leader.ctx, meta.RegisterNode{Node: node, ExpectedEpoch: -1, Incarnation: [16]byte{incarnation}})
+			require.NoError(w.T, err)
+			return int64(registered.ID)
+		}
+		epoch := start(1)
+		o := leader.connect(w.OpenLog("A", metadata)).service.o
+		o.NodeID, o.Names = node, nil
+		o.NodeEpoch = func() int64 { return epoch }
+		w.Step("A", "locks the table", func(ctx context.Context) {
+			_ = w.Call(ctx, orders.Request{Process: "A", Operation: "statement", Kinds: []orders.Kind{orders.Delay}}) // a delay does not fail
+			require.NoError(w.T, o.Meta.CatchUp(ctx))
+			_ = New(o).newLoad(ctx, table).lock() // only a lock that is stored matters
+		})
+		w.Step("B", "replaces A", func(context.Context) { start(2) })
+		w.Settle()
+		require.NoError(w.T, n.Meta.CatchUp(leader.ctx))
+		for _, l := range tablecatalog.Loads(n.Meta.View()) {
+			if l.HasLiveNode(n.Meta.View()) {
+				w.Failf("the lock of A counts as that of its successor")
+			}
+		}
+	})
+}
+
 func (r *rig) table() *tablecatalog.Table {
 	t, err := r.node.Catalog.Table("t")
 	require.NoError(r.t, err)
