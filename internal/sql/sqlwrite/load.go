@@ -263,8 +263,7 @@ func (l *load) prepareCommit(rows int64) (*tablecatalog.Change, error) {
 	if !found || err != nil {
 		return nil, errLoadDropped
 	}
-	node, _ := s.o.Meta.View().Node(s.o.NodeID)
-	record.NodeEpoch = node.Epoch
+	record.NodeEpoch = s.o.NodeEpoch()
 	record.Target = t.ID
 	record.SchemaID = t.Newest().ID
 	record.Buckets = t.Buckets
