@@ -204,7 +204,8 @@ func TestReadRecordsAllocatesNothingForEachRecordOrBatch(t *testing.T) {
 	offsets := offsetsIn(t, l, 0, End)
 	require.Len(t, slices.Compact(offsets), batches)
 	allocations := testing.AllocsPerRun(2, func() {
-		for range l.ReadRecords(t.Context(), 0, End, ReadOptions{}) {
+		for _, err := range l.ReadRecords(t.Context(), 0, End, ReadOptions{}) {
+			require.NoError(t, err)
 		}
 	})
 	require.Less(t, allocations, float64(batches/10))

@@ -170,7 +170,7 @@ func splitQuery(text string) (count int, _ iter.Seq2[tokens, error], _ error) {
 		if count == 0 {
 			yield(nil, nil)
 		}
-		for each := range statementTexts(text) {
+		for each := range statementTexts(text) { //nolint:errcheck // the loop above has checked them
 			statements, err := split(each)
 			if !yield(slices.Concat(statements...), err) {
 				return

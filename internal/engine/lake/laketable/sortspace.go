@@ -89,7 +89,7 @@ func (f *spillFile) write(rows arrow.RecordBatch) (block, error) {
 		f.raw = append(f.raw, part...)
 	}
 	f.raw = append(f.raw, metadata...)
-	f.compressed = s2.Encode(f.compressed[:cap(f.compressed)], f.raw)
+	f.compressed = s2.Encode(f.compressed[:cap(f.compressed)], f.raw) //nolint:staticcheck // a block of its successor has at most 8 MiB
 	data := f.compressed
 	if f.file == nil {
 		f.memory = append(f.memory, data...)

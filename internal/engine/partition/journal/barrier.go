@@ -103,7 +103,7 @@ type lastEntries struct {
 func (l *lastEntries) add(entries []byte, generation uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for e := range decodeEntries(entries) {
+	for e := range decodeEntries(entries) { //nolint:errcheck // this process has just encoded them
 		l.of[e.Key] = l.of[e.Key].next(generation)
 	}
 }

@@ -23,7 +23,7 @@ func (h *Host) cleans() bool { return h.o.Standalone || h.o.Meta.Leads() }
 
 // hasCleaning needs h.mu.
 func (h *Host) hasCleaning(view *meta.State) bool {
-	for range lakestate.DroppedLakes(view) {
+	for range lakestate.DroppedLakes(view) { //nolint:errcheck // the cleaning reports a record that it cannot read
 		return true
 	}
 	return len(h.orphans) > 0

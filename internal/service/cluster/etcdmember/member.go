@@ -263,7 +263,7 @@ func (m *member) stopEtcd() {
 func (m *member) close() {
 	if m.clients != nil {
 		m.clients.Stop()
-		<-m.served
+		<-m.served //nolint:errcheck // the server has been told to stop
 	}
 	m.stopEtcd()
 	if m.dir != nil {

@@ -90,7 +90,8 @@ func TestAnEmptiedWALStoreIsNotTakenForAnEmptyWAL(t *testing.T) {
 	withTwoStores(t, func(c twoStores) {
 		survivor, dead := c.run(0, true), c.run(1, true)
 		dead.kill(c.T, dead.way)
-		for o := range objstore.Objects(c.Context(), survivor.way.List, "") {
+		for o, err := range objstore.Objects(c.Context(), survivor.way.List, "") {
+			require.NoError(c, err)
 			require.NoError(c, survivor.way.Delete(c.Context(), o.Key))
 		}
 		require.ErrorIs(c, c.engine(survivor).Failover(c.Context(), 1), ErrWALStore)
@@ -110,7 +111,8 @@ func TestANodeWhoseWALStoreIsEmptiedUploadsItsRowsAndTakesNoMore(t *testing.T) {
 	withTwoStores(t, func(c twoStores) {
 		n := c.run(0, true)
 		running := c.engine(n)
-		for o := range objstore.Objects(c.Context(), n.way.List, "") {
+		for o, err := range objstore.Objects(c.Context(), n.way.List, "") {
+			require.NoError(c, err)
 			require.NoError(c, n.way.Delete(c.Context(), o.Key))
 		}
 		pass(10 * time.Second)
