@@ -167,11 +167,25 @@ shards:
         flags: -cpu 1 -skip '/shared_metadata_log'
         env: GOGC=400
 
-  - name: orders-nodes
-    about: every single fault in the scenes of whole nodes with disk topics, and at night every pair
+  - name: orders-nodes-leaders
+    about: every single fault in the scenes of whole nodes whose leaders change, and at night every pair
+    steps:
+      - tests:
+          - internal/testing/integration/orders_test.go:Election
+          - internal/testing/integration/orders_test.go:Failover
+          - internal/testing/integration/orders_test.go:Leader
+        except: ["internal/testing/integration:OrderOfAMirror"]
+        nightly: TEST_FAULTS=2
+
+  - name: orders-nodes-others
+    about: the same for the other scenes with disk topics
     steps:
       - tests: [internal/testing/integration/orders_test.go]
-        except: ["internal/testing/integration:OrderOfAMirror"]
+        except:
+          - internal/testing/integration/orders_test.go:Election
+          - internal/testing/integration/orders_test.go:Failover
+          - internal/testing/integration/orders_test.go:Leader
+          - internal/testing/integration:OrderOfAMirror
         nightly: TEST_FAULTS=2
 
   - name: orders-mirrors
