@@ -23,7 +23,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           cache: false # a release is built from sources alone
       - name: Build and check dist/
         run: make release "VERSION=$GITHUB_REF_NAME"
