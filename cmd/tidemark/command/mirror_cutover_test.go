@@ -238,3 +238,21 @@ func TestAPromotionWithoutWarningsMeansThatBothSidesAreEqual(t *testing.T) {
 		})
 	}
 }
+
+func TestAPromotionSaysThatItWaitsForASuspensionOfDeletion(t *testing.T) {
+	t.Parallel()
+	source, target := newMirrorPair(t)
+	source.run("topic", "create", "orders")
+	write(t, source.client(), "orders", 0, "a", "b")
+	target.run("mirror", "create", "m", "--from", source.Addr(), "--topics", "orders")
+	target.awaitEnd(mirrorapi.Mirroring, 2)
+	target.run("cluster", "alter", "--config", "tidemark.deletion.suspended=true")
+	var start kadm.Offsets
+	start.AddOffset("orders", 0, 1, -1)
+	_, err := source.admin().DeleteRecords(within(t), start)
+	require.NoError(t, err)
+
+	target.fails("deletion is suspended", "mirror", "promote", "m", "--timeout", "0s")
+	target.run("cluster", "alter", "--unset", "tidemark.deletion.suspended")
+	target.run("mirror", "promote", "m")
+}

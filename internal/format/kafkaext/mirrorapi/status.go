@@ -57,6 +57,8 @@ type Partition struct {
 	Reason           string `json:"reason,omitempty"`
 	// ConfirmedAgoMs is how long ago the source's log was last found to continue this one. It is 0 if that is not known.
 	ConfirmedAgoMs int64 `json:"confirmed_ago_ms,omitempty"`
+	// DeletionSuspended says that the leader keeps what the source deletes.
+	DeletionSuspended bool `json:"deletion_suspended,omitempty"`
 }
 
 // NodeReport is what one node knows of one mirror.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/service/topic/topicview"
 )
 
 const (
@@ -113,4 +114,12 @@ func (s *status) known() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.seen.IsZero()
+}
+
+// HoldReason tells an operator why a log keeps records that the source has deleted.
+func HoldReason(isDeletionSuspended bool) string {
+	if isDeletionSuspended {
+		return topicview.SuspensionNotice
+	}
+	return "an ingestion may have yet to read them, or the leader's clock may be in doubt"
 }

@@ -43,6 +43,7 @@ func (h *Host) report(m *mirrorstate.Mirror) (r *mirrorapi.NodeReport, isComplet
 			at := log.Offsets()
 			p := mirrorapi.Partition{Index: log.Index(), State: mirrorapi.Starting, End: at.HighWatermark, SourceEnd: -1}
 			p.Copied = at.HighWatermark - at.LogStart
+			p.DeletionSuspended = log.Hold().IgnoresSize
 			if at.LastStable < at.HighWatermark {
 				p.OpenTransactions = openTransactions(log)
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorfetch"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
 )
 
@@ -98,7 +99,8 @@ func compareLogs(topic string, source []offsetRange, here map[int32]mirrorapi.Pa
 		switch {
 		case !led || at.End != there.end:
 		case start < there.start:
-			add(pending, "%s still has offsets %d to %d, which the source has deleted; an ingestion may have yet to read them", name, start, there.start-1)
+			add(pending, "%s still has offsets %d to %d, which the source has deleted; %s", name, start, there.start-1,
+				mirrorfetch.HoldReason(at.DeletionSuspended))
 		case start > there.start:
 			add(notice, "%s begins at offset %d here and at %d in the source", name, start, there.start)
 		}
