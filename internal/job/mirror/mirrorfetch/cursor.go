@@ -102,6 +102,9 @@ func (c *cursor) outOfRange(start, end int64) error {
 	case c.end == 0:
 		c.first = start
 	case start > c.end && c.end < c.route.partition.FirstEnd: // a first copy begins in the segment that expires next
+		if err := c.checkNotHeld(); err != nil { // before a fetch of records that could not be stored
+			return err
+		}
 		c.first = start
 		c.unverified = nil
 	case start > c.end:
@@ -178,8 +181,26 @@ func (c *cursor) position() partition.MirrorPosition {
 	return partition.MirrorPosition{LeaderEpoch: c.route.partition.LeaderEpoch, LogEnd: c.end}
 }
 
-// startAt deletes the records of the log, all of which the source has deleted too.
+// checkNotHeld returns an error while a hold keeps any record of the log, so that a first copy cannot begin again.
+func (c *cursor) checkNotHeld() error {
+	at, hold := c.log.Offsets(), c.log.Hold()
+	if at.LogStart >= c.end || !hold.Keeps(c.end, 0) {
+		return nil
+	}
+	reason := HoldReason(hold.IgnoresSize)
+	if at.LastStable < at.HighWatermark && !hold.IgnoresSize {
+		reason += fmt.Sprintf("; an ingestion cannot pass the open transaction at offset %d, so delete the ingestion or promote with --force",
+			at.LastStable)
+	}
+	return fmt.Errorf("the source's log start has overtaken the first copy, which must delete offsets %d to %d to go on; %s",
+		at.LogStart, c.end-1, reason)
+}
+
+// startAt deletes the records of the log, all of which the source has deleted too, unless some are held.
 func (c *cursor) startAt(start int64) error {
+	if err := c.checkNotHeld(); err != nil {
+		return err
+	}
 	err := c.log.StartMirrorAt(c.position(), start)
 	if errors.Is(err, partition.ErrInvalidTxnState) {
 		return diverged("the source deleted offsets %d to %d before they were copied: %v", c.end, start-1, err)

@@ -186,6 +186,47 @@ func TestAFirstCopyGoesOnWhereTheSourceNowBegins(t *testing.T) {
 	requireDiverged(t, c.cursor.outOfRange(8, 9), "deleted offsets 7 to 7")
 }
 
+func holdFrom(offset int64) *kafkalog.Hold { return &kafkalog.Hold{From: offset, Bytes: math.MaxInt64} }
+
+// firstCopy returns a cursor that has copied some batches of a source that ends at 9, and the hold on its log.
+func firstCopy(t *testing.T, batches ...batch.Batch) (testCursor, *atomic.Pointer[kafkalog.Hold]) {
+	var hold atomic.Pointer[kafkalog.Hold]
+	hold.Store(&kafkalog.Hold{})
+	c := newCursor(t, heldLog(t, "delete", func([16]byte, int32) kafkalog.Hold { return *hold.Load() }))
+	c.cursor.route.partition.FirstEnd = 9
+	require.NoError(t, c.answer(0, 9, batches...))
+	return c, &hold
+}
+
+func TestAnOvertakenFirstCopyWaitsUntilItsRecordsAreNoLongerHeld(t *testing.T) {
+	c, hold := firstCopy(t, build(t, 0, "abc"))
+	hold.Store(holdFrom(2))
+	err := c.cursor.outOfRange(5, 9)
+	require.ErrorContains(t, err, "an ingestion")
+	require.NotErrorAs(t, err, new(divergence))
+
+	hold.Store(holdFrom(3))
+	require.NoError(t, c.cursor.outOfRange(5, 9))
+	require.NoError(t, c.answer(5, 9, build(t, 5, "fg")))
+	require.EqualValues(t, 5, c.cursor.log.Offsets().LogStart)
+}
+
+func TestAnOvertakenFirstCopyNamesTheTransactionThatStopsAnIngestion(t *testing.T) {
+	c, hold := firstCopy(t, build(t, 0, "a"), transactional(t, 1, 1, "b=1"), build(t, 2, "c"))
+	hold.Store(holdFrom(1))
+	require.ErrorContains(t, c.cursor.outOfRange(5, 9), "open transaction at offset 1")
+}
+
+func TestAHoldDoesNotStopAFirstCopyThatHasNoRecords(t *testing.T) {
+	c, hold := firstCopy(t)
+	hold.Store(holdFrom(0))
+	for _, start := range []int64{2, 5} {
+		require.NoError(t, c.cursor.outOfRange(start, 9))
+		require.NoError(t, c.answer(start, 9))
+		require.Equal(t, start, c.cursor.log.Offsets().LogStart)
+	}
+}
+
 func TestACursorComparesTheLogsAgainAfterANewConnection(t *testing.T) {
 	c := newCursor(t, mirroredLog(t, "delete"))
 	require.NoError(t, c.answerOn(1, 0, 3, build(t, 0, "abc")))
