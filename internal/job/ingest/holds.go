@@ -21,8 +21,16 @@ type Positions struct {
 
 	mu   sync.Mutex // taken before the lock of indexes
 	view *meta.State
-	// readers has the progress of each topic's ingestions, by their names, as of view.
-	readers map[meta.TopicID]map[string]*progress
+	// readers has the ingestions of each topic as of view.
+	readers map[meta.TopicID][]topicReader
+}
+
+// topicReader is an ingestion of a topic, or a pattern that has no member for it yet.
+type topicReader struct {
+	name     string
+	progress *progress
+	// mayRead is set for a pattern. Its answer is not cached, since a node's rights follow a view a moment later.
+	mayRead func() bool
 }
 
 // NewPositions reads nothing yet.
@@ -34,8 +42,8 @@ func NewPositions(log *meta.Log, identities tablejob.Identities) *Positions {
 // that has no member for the topic yet.
 func (ps *Positions) In(topic meta.TopicID, index int32) iter.Seq2[string, int64] {
 	return func(yield func(string, int64) bool) {
-		for name, p := range ps.readersOf(topic) {
-			if !yield(name, p.position(index).Next) {
+		for _, r := range ps.readersOf(topic) {
+			if r.holds() && !yield(r.name, r.progress.position(index).Next) {
 				return
 			}
 		}
@@ -43,47 +51,54 @@ func (ps *Positions) In(topic meta.TopicID, index int32) iter.Seq2[string, int64
 }
 
 // HasReaders reports whether any ingestion reads a topic.
-func (ps *Positions) HasReaders(topic meta.TopicID) bool { return len(ps.readersOf(topic)) > 0 }
+func (ps *Positions) HasReaders(topic meta.TopicID) bool {
+	return slices.ContainsFunc(ps.readersOf(topic), topicReader.holds)
+}
 
-func (ps *Positions) readersOf(topic meta.TopicID) map[string]*progress {
+// holds takes a pattern's right to read, since a hold can stop a topic's writers.
+func (r topicReader) holds() bool { return r.mayRead == nil || r.mayRead() }
+
+func (ps *Positions) readersOf(topic meta.TopicID) []topicReader {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	x := ps.indexes.of(ps.log)
 	if x.view != ps.view {
 		ps.view = x.view
-		ps.readers = map[meta.TopicID]map[string]*progress{}
+		ps.readers = map[meta.TopicID][]topicReader{}
 	}
 	if readers, known := ps.readers[topic]; known || len(x.byTopic[topic])+len(x.patterns) == 0 {
 		return readers
 	}
-	readers := map[string]*progress{}
+	var readers []topicReader
 	for _, d := range x.byTopic[topic] {
-		readers[d.Name] = &progress{Positions: unreadPositions(x.view, d)}
+		readers = append(readers, topicReader{name: d.Name, progress: &progress{Positions: unreadPositions(x.view, d)}})
 	}
 	for d := range x.patterns {
-		if ps.awaitsMember(x, d, topic) {
-			readers[d.Name] = &progress{}
+		if member := x.awaitedMember(d, topic); member != nil {
+			readers = append(readers, topicReader{name: d.Name, progress: &progress{}, mayRead: func() bool { return ps.creatorMayRead(member) }})
 		}
 	}
 	ps.readers[topic] = readers
 	return readers
 }
 
-// awaitsMember reports whether a pattern is to read a topic, but has no member for it yet. A hold can stop a topic's writers, so it takes
-// the right to read.
-func (ps *Positions) awaitsMember(x definitionIndex, pattern *definition, id meta.TopicID) bool {
+func (ps *Positions) creatorMayRead(d *definition) bool {
+	creator := ps.identities.SessionOf(d.Creator)
+	return creator.CheckRevoked() == nil && creator.Lists(auth.Read, auth.Topic(d.Topic))
+}
+
+// awaitedMember returns the member that a pattern has yet to create for a topic, or nil.
+func (x definitionIndex) awaitedMember(pattern *definition, id meta.TopicID) *definition {
 	topic, exists := x.view.TopicByID(id)
 	isMember := func(d *definition) bool { return d.Parent != nil && d.Parent.Source == pattern.Source }
 	if !exists || slices.ContainsFunc(x.byTopic[id], isMember) {
-		return false
+		return nil
 	}
 	member := pattern.memberFor(x.patterns[pattern], topic)
-	if member == nil {
-		return false
+	if member == nil || len(x.withoutFeedback(pattern, []*definition{member})) == 0 {
+		return nil
 	}
-	creator := ps.identities.SessionOf(pattern.Creator)
-	mayRead := creator.CheckRevoked() == nil && creator.Lists(auth.Read, auth.Topic(topic.Name))
-	return mayRead && len(x.withoutFeedback(pattern, []*definition{member})) > 0
+	return member
 }
 
 // unreadPositions returns the saved positions, or lower ones where a partition has lost records: their offsets now have unread ones.

@@ -12,8 +12,10 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/registry/registrytest"
 	"github.com/tidemark-io/tidemark/internal/service/security"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/security/policy"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -66,5 +68,49 @@ func TestEveryOrderOfANewMemberAndTheResumeOfItsPattern(t *testing.T) {
 				w.Failf("the member is paused after the answer %v", answer)
 			}
 		})
+	})
+}
+
+// underACLs gives every creator the rights of User:a.
+type underACLs struct {
+	anyone
+	rights *policy.Store
+}
+
+func (u underACLs) SessionOf(security.Identity) *auth.Session {
+	return &auth.Session{Principal: "User:a", Authorizer: &auth.Authorizer{ACLs: u.rights.ACLs, IsSuper: func(string) bool { return false }}}
+}
+
+// A node applies a grant to its ACLs a moment after its metadata has it.
+func TestEveryOrderOfAGrantAndALookAtAPatternsHold(t *testing.T) {
+	orders.Explore(t, orders.Bound{Faults: 2}, func(w *orders.World) {
+		log := registrytest.Log(w.T, meta.NewestLevel)
+		openPolicy := func() *policy.Store {
+			rights, err := policy.Open(log, slog.New(slog.DiscardHandler))
+			require.NoError(w.T, err)
+			return rights
+		}
+		rights, topic := openPolicy(), meta.TopicID{1}
+		positions := NewPositions(log, underACLs{rights: rights})
+		pattern := &definition{Name: "p", Topics: "t", Table: "rows", Source: 1}
+		require.NoError(w.T, log.DoAll(w.T.Context(), jobrecord.Put(pattern.key(), pattern), meta.CreateTopic{ID: topic, Name: "t", Partitions: 1}))
+		require.False(w.T, positions.HasReaders(topic))
+
+		w.Prepare("the creator is allowed to read the topic", func(ctx context.Context) {
+			grant := auth.ACL{
+				Type: auth.TopicResource, Name: "t", Pattern: auth.Literal, Principal: "User:a", Host: auth.Wildcard,
+				Operation: auth.Read, Permission: auth.Allow,
+			}
+			require.NoError(w.T, openPolicy().Apply(ctx, "admin", auth.Change{CreateACLs: []auth.ACL{grant}}))
+		})
+		w.Step("A", "refreshes its ACLs", func(ctx context.Context) {
+			require.NoError(w.T, w.Call(ctx, orders.Request{Process: "A", Operation: "refresh", Kinds: []orders.Kind{orders.Delay}}))
+			require.NoError(w.T, rights.Refresh())
+		})
+		w.Step("retention", "looks at the hold", func(context.Context) { positions.HasReaders(topic) })
+		w.Settle()
+		if !positions.HasReaders(topic) {
+			w.Failf("the pattern does not hold the topic")
+		}
 	})
 }
