@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition/rewind"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/changelogmap"
 )
 
 // A key continues with TOPIC/PARTITION/EPOCH. The epoch has ten digits, so that the keys are in its order.
@@ -62,14 +63,24 @@ func Of(view *meta.State, topic *meta.Topic, partition int32) (h rewind.History)
 	if view.Level() < meta.LevelRelease0110 { // a leader of an earlier release would never record it
 		return h
 	}
-	if len(topic.Assignment(partition).Replicas) > 0 {
-		h.NextEpoch = topic.LeaderEpoch(partition) + 1
+	if _, isObjectTopic := view.ObjectTopicTable(topic.ID); isObjectTopic || len(topic.Assignment(partition).Replicas) > 0 {
+		h.NextEpoch = LeaderEpoch(view, topic, partition) + 1
 	}
 	for m := range decoded[Mark](view, partitionPrefix(markPrefix, topic.ID, partition)) {
 		// The mark of an election that was refused waits for an epoch that has not begun.
 		h.IsPending = h.IsPending || m.Epoch <= topic.LeaderEpoch(partition)
 	}
 	return h
+}
+
+// LeaderEpoch returns that of a partition on disk, or that of its bucket for an object topic.
+func LeaderEpoch(view *meta.State, topic *meta.Topic, partition int32) int32 {
+	table, isObjectTopic := view.ObjectTopicTable(topic.ID)
+	if !isObjectTopic {
+		return topic.LeaderEpoch(partition)
+	}
+	bucket, _ := view.Bucket(changelogmap.Map{Table: table}.Partition(partition).Bucket)
+	return int32(max(bucket.LeaderEpoch, 0))
 }
 
 // DropDeleted returns the commands that remove the rewinds of topics that no longer exist.

@@ -20,7 +20,7 @@ type History struct {
 	// IsPending says that there is one more, whose end no leader has recorded yet. No stored position can be trusted until then.
 	IsPending bool
 	// NextEpoch is the first leader epoch that had not begun when the history was read, and may yet turn out to be a rewind.
-	// It is 0 where no election can cause one.
+	// It is 0 where no election or promotion can cause one while the reader runs.
 	NextEpoch int32
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
 	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/meta/changelogmap"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
@@ -321,16 +320,10 @@ func rewindAtEnds(ctx context.Context, log *meta.Log, t *mirrorstate.Topic, nowM
 	return log.DoIf(ctx, checkNotBegun, append(commands, meta.RaiseLeaderEpochsTo{ID: t.ID, Epoch: next})...)
 }
 
-// leaderEpochs returns them by partition. An object topic has those of its buckets.
+// leaderEpochs returns them by partition.
 func leaderEpochs(view *meta.State, topic *meta.Topic) (epochs []int32) {
-	table, isObjectTopic := view.ObjectTopicTable(topic.ID)
 	for index := range topic.Partitions() {
-		epoch := topic.LeaderEpoch(index)
-		if isObjectTopic {
-			bucket, _ := view.Bucket(changelogmap.Map{Table: table}.Partition(index).Bucket)
-			epoch = int32(max(bucket.LeaderEpoch, 0))
-		}
-		epochs = append(epochs, epoch)
+		epochs = append(epochs, rewindstate.LeaderEpoch(view, topic, index))
 	}
 	return epochs
 }
