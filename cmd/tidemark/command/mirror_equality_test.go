@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/mirrorapi"
+	"github.com/tidemark-io/tidemark/internal/job/mirror/mirrorstate"
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -148,6 +150,44 @@ func TestMirrorCopiesNoOffsetOfALogThatHasBegunAgain(t *testing.T) {
 			require.EqualValues(t, 1, target.committed("g", "orders").At)
 		})
 	}
+}
+
+func TestAForcedPromotionWarnsOfDeletedKeysWhereAnEarlierReleaseHasCopied(t *testing.T) {
+	t.Parallel()
+	source, target := newMirrorPair(t)
+	put := func(topic string, index int32) {
+		r := &kgo.Record{Topic: topic, Partition: index, Key: []byte("k"), Value: []byte("v")}
+		require.NoError(t, source.client().ProduceSync(within(t), r).FirstErr())
+	}
+	awaitCopied := func(records int64) {
+		target.await(func(c *assert.CollectT, m mirrorapi.Mirror) { require.Equal(c, records, m.Copied) })
+	}
+	for topic, policy := range map[string]string{"old": "compact", "grown": "compact", "plain": "delete"} {
+		source.run("topic", "create", topic, "--partitions", "2", "--config", "cleanup.policy="+policy)
+		put(topic, 0)
+	}
+	target.run("mirror", "create", "m", "--from", source.Addr(), "--topics", "old|grown|plain")
+	awaitCopied(3)
+	source.run("topic", "alter", "grown", "--partitions", "3")
+	put("grown", 2)
+	awaitCopied(4)
+	target.run("mirror", "pause", "m")
+	target.whileAway(func() {
+		metadata := target.Meta.Join()
+		defer metadata.Close()
+		log, err := meta.Open(t.Context(), metadata, meta.Options{})
+		require.NoError(t, err)
+		defer log.Close()
+		for _, name := range []string{"old", "plain"} {
+			record, err := mirrorstate.GetTopic(log.View(), name)
+			require.NoError(t, err)
+			record.Tracked = nil // as release 0.10.0 stores it
+			require.NoError(t, record.Save(t.Context(), log))
+		}
+	})
+	warnings := target.run("mirror", "promote", "m", "--force").Err
+	require.Contains(t, warnings, "old-0 may have keys that the source has deleted")
+	require.Equal(t, 1, strings.Count(warnings, "may have keys"), warnings)
 }
 
 func TestMirrorCopiesAgainAPartitionWhoseDirectoryIsLost(t *testing.T) {

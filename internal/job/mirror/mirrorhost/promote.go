@@ -175,6 +175,8 @@ func (p *promotion) describeLoss(ctx context.Context) error {
 	reported := p.host.gather(ctx, mirrorapi.NodeStatus, p.mirror.Name)
 	for _, t := range topics {
 		here := byIndex(reported.Partitions[t.Name])
+		local, exists := p.host.options.Backend.Topics().ByID(t.ID)
+		isCompacted := exists && local.Config.CleanupPolicy.Compacts()
 		for index := range t.Partitions(p.host.options.Meta.View()) {
 			at, led := here[index]
 			if !led {
@@ -185,7 +187,7 @@ func (p *promotion) describeLoss(ctx context.Context) error {
 				return waitFor("%s-%d has no leader here", t.Name, index)
 			}
 			p.warn("%s-%d: %s", t.Name, index, loss(at))
-			if _, isOwed := t.KeyChecks[index]; isOwed {
+			if t.OwesKeyCheck(index, isCompacted && at.Copied > 0) {
 				p.warn("%s-%d may have keys that the source has deleted", t.Name, index)
 			}
 		}

@@ -216,9 +216,25 @@ func (p *pass) updateTopic(ctx context.Context, source *kmsg.MetadataResponseTop
 	have := int32(len(local.Partitions))
 	want := int32(len(source.Partitions))
 	if have < want {
-		errs = append(errs, admin.CreatePartitions(ctx, []backend.CreatePartitions{{Topic: local.ID, Expected: have, Total: want}})...)
+		errs = append(errs, p.addPartitions(ctx, record, have, want))
 	}
 	return errors.Join(append(errs, p.host.raiseEpochs(ctx, record))...)
+}
+
+// addPartitions first tracks the new partitions, which would otherwise owe a comparison of their keys.
+func (p *pass) addPartitions(ctx context.Context, record *mirrorstate.Topic, have, want int32) error {
+	log := p.host.options.Meta
+	err := mirrorstate.UpdateTopic(ctx, log, record.Name, record.ID, func(t *mirrorstate.Topic) (mustStore bool) {
+		view := log.View() // a partition that it lacks is created at its level or a later one
+		for index := t.Partitions(view); index < want; index++ {
+			mustStore = t.Track(view, index) || mustStore
+		}
+		return mustStore
+	})
+	if err != nil {
+		return err
+	}
+	return p.host.options.Backend.CreatePartitions(ctx, []backend.CreatePartitions{{Topic: record.ID, Expected: have, Total: want}})[0]
 }
 
 // createTopic replaces the record of an earlier topic of the name, if there is one.
