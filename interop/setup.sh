@@ -332,6 +332,7 @@ peer_admintools() {
 }
 
 peer_spark() {
+	install_conda java-spark openjdk=21 # Spark 4.1 runs on no later one
 	install_python venv-spark requirements-spark.txt
 	install_jar iceberg-spark org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0
 }

@@ -484,6 +484,7 @@ shards:
 
   - name: lake
     about: PyIceberg, DuckDB, Polars, ClickHouse and Spark read lakes; purges erase
+    needs: [micromamba]
     peers: [spark]
     steps:
       - tests: [interop/lake, interop/heavy/iceberg_test.go]

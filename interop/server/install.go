@@ -118,7 +118,9 @@ func (in Install) LakePython(script string, args ...string) *exec.Cmd {
 
 // SparkPython is [Install.Python] with Spark, which `setup.sh peers spark` installs.
 func (in Install) SparkPython(script string, args ...string) *exec.Cmd {
-	return in.python("venv-spark", script, args)
+	command := in.python("venv-spark", script, args)
+	command.Env = append(command.Environ(), "JAVA_HOME="+in.Path("java-spark", "lib", "jvm"))
+	return command
 }
 
 // SupersetPython is [Install.Python] with Superset, which `setup.sh peers superset` installs.
