@@ -96,7 +96,7 @@ func TestSparkReadsTheLakeThroughTheCatalog(t *testing.T) {
 	spark := install.SparkPython("lake_spark.py", "http://"+web+"/iceberg", jars[0])
 	var log bytes.Buffer
 	spark.Dir, spark.Stdin, spark.Stderr = t.TempDir(), strings.NewReader(queries), &log
-	spark.Env = append(os.Environ(), "SPARK_LOCAL_IP=127.0.0.1")
+	spark.Env = append(spark.Environ(), "SPARK_LOCAL_IP=127.0.0.1")
 	got, err := spark.Output()
 	require.NoError(t, err, log.String())
 	require.Equal(t, want, string(got))

@@ -26,12 +26,12 @@ func TestFlightSQLThroughJDBCAndSuperset(t *testing.T) {
 	jar := install.Path("flight-jdbc", "flight-sql-jdbc-driver-19.0.0.jar")
 
 	t.Run("driver", func(t *testing.T) {
-		run(t, exec.Command("java", "--add-opens=java.base/java.nio=ALL-UNNAMED", "-Duser.timezone=UTC", "-XX:TieredStopAtLevel=1",
-			"-cp", jar, install.Peer("FlightSql.java"), url))
+		run(t, exec.Command("java", "--add-opens=java.base/java.nio=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow",
+			"-Duser.timezone=UTC", "-XX:TieredStopAtLevel=1", "-cp", jar, install.Peer("FlightSql.java"), url))
 	})
 	t.Run("driver in another zone", func(t *testing.T) {
-		run(t, exec.Command("java", "--add-opens=java.base/java.nio=ALL-UNNAMED", "-Duser.timezone=America/New_York", "-XX:TieredStopAtLevel=1",
-			"-cp", jar, install.Peer("FlightSql.java"), anyZone))
+		run(t, exec.Command("java", "--add-opens=java.base/java.nio=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow",
+			"-Duser.timezone=America/New_York", "-XX:TieredStopAtLevel=1", "-cp", jar, install.Peer("FlightSql.java"), anyZone))
 	})
 	t.Run("Superset", func(t *testing.T) { run(t, install.SupersetPython("superset_peer.py", s.FlightAddr())) })
 	t.Run("Spark", func(t *testing.T) { run(t, install.SparkPython("flight_sql_jdbc.py", "spark", url, jar)) })
