@@ -44,7 +44,8 @@ func startFluss(b *testing.B, syncs bool) tableServer {
 		path := strings.Join([]string{classes, install.Path("fluss", jar), install.Path("fluss", "slf4j-api-1.7.36.jar")}, string(filepath.ListSeparator))
 		compiled, err := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", path, "-d", classes, install.Peer(class+".java")).CombinedOutput()
 		require.NoError(b, err, "%s", compiled)
-		return append([]string{"java", "--add-opens=java.base/java.nio=ALL-UNNAMED", "-Djava.io.tmpdir=" + classes, "-cp", path, class}, args...)
+		return append([]string{"java", "--add-opens=java.base/java.nio=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow",
+			"-Djava.io.tmpdir=" + classes, "-cp", path, class}, args...)
 	}
 	addresses := make([]string, 3) // of ZooKeeper, the coordinator and the tablet server
 	for i := range addresses {
