@@ -77,7 +77,7 @@ archive_kafka_classes() {
 	for jar in "$lib"/kafka{_,-clients,-server,-metadata,-raft,-storage,-tools}*.jar; do
 		jar tf "$jar" | sed -n 's/\.class$//p' >>"$lib.classes/list"
 	done
-	quietly java -Xshare:dump "-XX:SharedClassListFile=$lib.classes/list" "-XX:SharedArchiveFile=$lib.jsa" -cp "$lib/*"
+	quietly java -Xshare:dump --enable-native-access=ALL-UNNAMED "-XX:SharedClassListFile=$lib.classes/list" "-XX:SharedArchiveFile=$lib.jsa" -cp "$lib/*"
 	rm -rf "$lib.classes"
 	stamp "$lib.jsa.stamp" "$here/kafka/pom.xml" <(java -version 2>&1)
 }

@@ -58,9 +58,6 @@ func (in Install) check() error {
 
 // Java returns a command that runs a main class of Apache Kafka or of its tools in a small JVM.
 func (in Install) Java(class string, args ...string) *exec.Cmd {
-	if strings.Contains(class, ".Verifiable") { // they print fields in the order of reflection, which the archive changes
-		return in.java(smallJVM, class, args)
-	}
 	return in.java(in.kafkaJVM(), class, args)
 }
 
@@ -68,8 +65,10 @@ func (in Install) java(jvm []string, class string, args []string) *exec.Cmd {
 	return exec.Command("java", slices.Concat(jvm, []string{"-cp", filepath.Join(in.cache, "kafka", "*"), class}, args)...)
 }
 
-// smallJVM is for programs that come and go.
-var smallJVM = []string{"-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"}
+// smallJVM is for programs that come and go. Without the last two options, it warns of what Kafka and its codecs call.
+var smallJVM = []string{
+	"-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "--enable-native-access=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow",
+}
 
 // kafkaJVM is smallJVM with the archive of classes that setup.sh made. The class path must begin with Kafka's libraries.
 func (in Install) kafkaJVM() []string {
