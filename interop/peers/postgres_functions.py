@@ -306,6 +306,8 @@ def _their_result(value: Any, kind: str) -> Any:
         years, months, days = (int((re.search(rf"(-?\d+) {unit}", value) or [0, 0])[1]) for unit in ("year", "mon", "day"))
         sign, hours, minutes, seconds = (re.findall(r"(-?)(\d+):(\d+):([\d.]+)", value) or [("", 0, 0, 0)])[0]
         return 12 * years + months, days, int(f"{sign}1") * int((int(hours) * 3600 + int(minutes) * 60 + Decimal(seconds)) * 10**9)
+    if kind == "time" and value == "24:00:00":  # which Python would read as 00:00
+        return "out of Python's range"
     if reader := {"date": dt.datetime, "time": dt.time, "timestamp": dt.datetime, "timestamptz": dt.datetime}.get(kind):
         try:
             return reader.fromisoformat(value)  # type: ignore[attr-defined]
