@@ -224,7 +224,7 @@ peer_frameworks() {
 peer_spin() { command -v spin >/dev/null || install_debian spin; }
 
 peer_dbt() {
-	install_python venv-dbt requirements-dbt.txt
+	install_on_older_python venv-dbt requirements-dbt.txt
 	install_python venv-dbt-newest requirements-dbt-newest.txt --no-deps
 }
 

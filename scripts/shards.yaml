@@ -601,18 +601,21 @@ shards:
 
   - name: sql-dbt
     about: plain views, the adapter for dbt, and its tutorial
+    needs: [micromamba]
     peers: [dbt]
     steps:
       - tests: [interop/flights/plainview_test.go, interop/cluster/plainview_test.go, interop/manual/dbt_test.go]
 
   - name: sql-dbt-incremental
     about: dbt's incremental models, and runs that are cut off at each statement beside PostgreSQL
+    needs: [micromamba]
     peers: [dbt]
     steps:
       - tests: [interop/manual/dbt_incremental_test.go]
 
   - name: sql-dbt-snapshots
     about: dbt's snapshots and microbatches beside PostgreSQL, and snapshots that are cut off at each statement
+    needs: [micromamba]
     peers: [dbt]
     steps:
       - tests: [interop/manual/dbt_snapshots_test.go]
@@ -668,6 +671,7 @@ shards:
 
   - name: compat-dbt
     about: the last release's adapter for dbt, and the models that it has built
+    needs: [micromamba]
     peers: [dbt]
     steps:
       - tests: [interop/compat/dbt_test.go]

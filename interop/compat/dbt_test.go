@@ -25,7 +25,11 @@ func (v version) installDbt(t *testing.T, source string, env []string) dbt {
 	install, err := server.Installed()
 	require.NoError(t, err)
 	site := t.TempDir()
-	d := dbt{t: t, python: install.Path("venv-dbt", "bin", "python"), dir: t.TempDir()}
+	environment := "venv-dbt"
+	if v.tree == current.tree {
+		environment = "venv-dbt-newest"
+	}
+	d := dbt{t: t, python: install.Path(environment, "bin", "python"), dir: t.TempDir()}
 	d.env = slices.Concat(env, []string{"PYTHONPATH=" + site, "DO_NOT_TRACK=1", "DBT_SEND_ANONYMOUS_USAGE_STATS=false", "DBT_VERSION_CHECK=false"})
 	require.FileExists(t, d.python, "run interop/setup.sh peers dbt")
 	require.NoError(t, os.CopyFS(d.dir, os.DirFS(source)))
