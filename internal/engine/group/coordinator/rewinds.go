@@ -31,10 +31,11 @@ func (s *Shard) isRewound(r OffsetRecord, o *stored) bool {
 	return s.config.Rewinds(r.Topic, r.Partition).Offset(o.Offset.Offset, o.CommitMs) != o.Offset.Offset
 }
 
+// shareRewinds returns the history of a partition. A topic that this node does not know yet may have any rewind.
 func (s *Shard) shareRewinds(id assignor.Partition) rewind.History {
 	name, exists := s.config.Topics.NameOf(id.Topic)
 	if !exists {
-		return rewind.History{}
+		return rewind.History{IsPending: true}
 	}
 	return s.config.Rewinds(name, id.Index)
 }

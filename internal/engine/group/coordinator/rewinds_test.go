@@ -1,6 +1,7 @@
 package coordinator_test
 
 import (
+	"context"
 	"iter"
 	"slices"
 	"testing"
@@ -11,16 +12,20 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/group/coordinator"
 	"github.com/tidemark-io/tidemark/internal/engine/group/sharestate"
 	"github.com/tidemark-io/tidemark/internal/engine/partition/rewind"
+	"github.com/tidemark-io/tidemark/internal/testing/orders"
 )
 
 // rewindingTopic is the only topic, "t". All its partitions have one history.
-type rewindingTopic struct{ history rewind.History }
+type rewindingTopic struct {
+	history   rewind.History
+	isUnknown bool // by its id
+}
 
 func (*rewindingTopic) ByName(name string) (assignor.Topic, bool) {
 	return assignor.Topic{Name: "t", ID: [16]byte{1}, Partitions: 1}, name == "t"
 }
-func (*rewindingTopic) NameOf([16]byte) (string, bool) { return "t", true }
-func (*rewindingTopic) Names() iter.Seq[string]        { return slices.Values([]string{"t"}) }
+func (topic *rewindingTopic) NameOf([16]byte) (string, bool) { return "t", !topic.isUnknown }
+func (*rewindingTopic) Names() iter.Seq[string]              { return slices.Values([]string{"t"}) }
 
 func newRewindingRig(t *testing.T) (*rig, *rewindingTopic) {
 	topic := &rewindingTopic{}
@@ -86,6 +91,35 @@ func TestAShareGroupForgetsWhatItsPartitionHasLost(t *testing.T) {
 	require.EqualValues(t, 50, ask(coordinator.ShareLoad{Partition: id, LeaderEpoch: 2}).Loaded.Next, "a rewind applies once")
 	require.NoError(t, ask(coordinator.ShareReset{id: 40}).Err)
 	require.EqualValues(t, 40, ask(coordinator.ShareLoad{Partition: id, LeaderEpoch: 2}).Loaded.Next)
+}
+
+// The group has read to offset 20 of a partition that has rewound to offset 10.
+func TestEveryOrderOfAShareLoadAndACoordinatorThatLearnsOfTheTopic(t *testing.T) {
+	orders.Explore(t, orders.Bound{Faults: 1}, func(w *orders.World) {
+		r, topic := newRewindingRig(w.T)
+		id := assignor.Partition{Topic: [16]byte{1}}
+		ask := func(op any) *coordinator.ShareAnswer {
+			return do[*coordinator.ShareAnswer](r, &coordinator.ShareRequest{Group: "g", Op: op})
+		}
+		require.NoError(w.T, ask(coordinator.ShareReset{id: 20}).Err)
+		topic.isUnknown = true
+		var loaded *coordinator.ShareAnswer
+		load := func(context.Context) { loaded = ask(coordinator.ShareLoad{Partition: id, LeaderEpoch: 1}) }
+		learn := func() {
+			topic.isUnknown = false
+			topic.rewind(r, 1, 0, 10)
+		}
+
+		w.Step("A", "reads the metadata as the coordinator", func(ctx context.Context) {
+			require.NoError(w.T, w.Call(ctx, orders.Request{Process: "A", Operation: "read", Kinds: []orders.Kind{orders.Delay}, Apply: learn}))
+		})
+		w.Step("B", "loads the share group", load)
+		w.Settle()
+		w.Prepare("the leader loads it again", load)
+		if loaded.Err != nil || loaded.Loaded.Next != 10 {
+			w.Failf("the share group goes on at offset %d, with the error %v", loaded.Loaded.Next, loaded.Err)
+		}
+	})
 }
 
 func TestAnOutageDoesNotCountTowardsTheExpiryOfOffsets(t *testing.T) {
