@@ -170,8 +170,29 @@ func TestEveryOrderOfAStartThatDropsTemporaryTablesAndASuccessor(t *testing.T) {
 	})
 }
 
-// A is a process of another node than the buckets' leader. A rebuild swaps only for a lock whose node is live.
+// A rebuild swaps only for a lock whose node is live.
 func TestEveryOrderOfAStatementsLockAndASuccessor(t *testing.T) {
+	exploreBesideASuccessor(t, "locks the table", func(_ *orders.World, l *load) { _ = l.lock() })
+}
+
+// A reader finishes a committed load only if its node is not live.
+func TestEveryOrderOfALoadsCommitAndASuccessor(t *testing.T) {
+	exploreBesideASuccessor(t, "commits a load", func(w *orders.World, l *load) {
+		record, err := l.record()
+		require.NoError(w.T, err)
+		l.staged, err = l.service.o.Catalog.BeginLoad(l.ctx, record, l.target.ID, l.target.Newest().Schema)
+		if err != nil {
+			return
+		}
+		l.precheck = l.service.o.Tables.NewPrecheck(l.target)
+		change, err := l.prepareCommit(1)
+		require.NoError(w.T, err)
+		_ = l.service.commit(l.ctx, change)
+	})
+}
+
+// A is a process of another node than the buckets' leader. Only what its step stores matters, so the step may fail.
+func exploreBesideASuccessor(t *testing.T, step string, do func(*orders.World, *load)) {
 	const node = hosttest.NodeID + 1
 	orders.Explore(t, orders.Bound{Faults: 1}, func(w *orders.World) {
 		metadata := metatest.NewMemory("test")
@@ -187,17 +208,17 @@ func TestEveryOrderOfAStatementsLockAndASuccessor(t *testing.T) {
 		o := leader.connect(w.OpenLog("A", metadata)).service.o
 		o.NodeID, o.Names = node, nil
 		o.NodeEpoch = func() int64 { return epoch }
-		w.Step("A", "locks the table", func(ctx context.Context) {
+		w.Step("A", step, func(ctx context.Context) {
 			_ = w.Call(ctx, orders.Request{Process: "A", Operation: "statement", Kinds: []orders.Kind{orders.Delay}}) // a delay does not fail
 			require.NoError(w.T, o.Meta.CatchUp(ctx))
-			_ = New(o).newLoad(ctx, table).lock() // only a lock that is stored matters
+			do(w, New(o).newLoad(ctx, table))
 		})
 		w.Step("B", "replaces A", func(context.Context) { start(2) })
 		w.Settle()
 		require.NoError(w.T, n.Meta.CatchUp(leader.ctx))
 		for _, l := range tablecatalog.Loads(n.Meta.View()) {
 			if l.HasLiveNode(n.Meta.View()) {
-				w.Failf("the lock of A counts as that of its successor")
+				w.Failf("the load of A counts as that of its successor")
 			}
 		}
 	})
