@@ -20,6 +20,8 @@ type keepingStore struct {
 
 func (w *walTest) keepBuffers() *keepingStore {
 	s := &keepingStore{Store: w.store}
+	w.Writer.mu.Lock() // a hedge whose timer has begun takes it before it reads the field
+	defer w.Writer.mu.Unlock()
 	w.Writer.store = s
 	return s
 }
