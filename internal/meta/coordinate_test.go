@@ -38,6 +38,7 @@ func joinOver(t *testing.T, b meta.Backend, o meta.Options) (*meta.Member, *meta
 	m, err := meta.Join(t.Context(), l, meta.MemberOptions{Node: o.Node, Announce: true})
 	require.NoError(t, err)
 	t.Cleanup(m.Close)
+	synctest.Wait() // for the member's first pass, which registers it as the coordinator if it finds the lease held
 	return m, l
 }
 
@@ -157,7 +158,6 @@ func TestMP9_AHolderThatWasPausedStopsWhenAnotherOneHasRegistered(t *testing.T) 
 		require.True(t, storage.Expire(meta.LeaseKey))
 		require.NoError(t, second.Lead(t.Context()), "before the first notices anything")
 		require.True(t, first.Leads(), "as far as it knows")
-		synctest.Wait() // it has applied what the second's start appended, and taken the snapshot that was due
 		taken := snapshots.count()
 		pass(tick)
 		now := meta.Coordinator{Epoch: 2, Node: 2}
