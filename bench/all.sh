@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Runs the published benchmarks, and writes their tables and charts into README.md and docs/, as bench/tables.tmpl lays them out. That
-# takes about two hours, and needs root for the network namespaces. It refuses to write them unless all are of one commit, and the
-# machine was otherwise idle. With the same DIR, it repeats only those that failed, were disturbed or are missing.
+# takes about two hours, and needs root for the network namespaces. It refuses to write them unless all are of one commit of the
+# product, and the machine was otherwise idle. With the same DIR, it repeats only those that failed, were disturbed or are missing.
+# After a change to a benchmark itself, delete its DIR/NAME.json.
 #
 # With names, it runs those benchmarks or tools, and changes no page. The output of each is in DIR/NAME.txt.
 # `bin/publish write DIR SECTION` then writes a single table.

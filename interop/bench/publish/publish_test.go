@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"encoding/xml"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -98,6 +99,41 @@ func TestABenchmarkIsRepeatedUnlessItsRunCanBePublished(t *testing.T) {
 	setLoad(50)
 	require.ErrorContains(t, run(dir, "a", []string{"false"}), "a has failed")
 	require.NoFileExists(t, filepath.Join(dir, "a.json"))
+}
+
+func TestOnlyAChangeOfTheProductOutdatesFigures(t *testing.T) {
+	t.Chdir(t.TempDir())
+	git := func(args ...string) {
+		identity := []string{"-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"}
+		out, err := exec.Command("git", append(identity, args...)...).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+	}
+	add := func(name string) {
+		require.NoError(t, os.MkdirAll(filepath.Dir(name), 0o755))
+		require.NoError(t, os.WriteFile(name, nil, 0o644))
+	}
+	measured := func() string {
+		commit, err := measuredCommit()
+		require.NoError(t, err)
+		return commit
+	}
+	commit := func(name string) string {
+		add(name)
+		git("add", name)
+		git("commit", "-m", name)
+		return measured()
+	}
+	git("init")
+	first := commit("kafkalog/log.go")
+	for _, name := range []string{"docs/charts/c.svg", "README.md", "bench/all.sh", "interop/bench/main.go", "kafkalog/log_test.go"} {
+		require.Equal(t, first, commit(name), name)
+	}
+	second := commit("go.mod")
+	require.NotEqual(t, first, second)
+	add("docs/page.md")
+	require.Equal(t, second, measured())
+	add("interop/bench/other.go")
+	require.Equal(t, second+"-dirty", measured())
 }
 
 func TestAChartIsWellFormedAndToScale(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -106,10 +107,12 @@ func presentConditions() (conditions, error) {
 	return conditions{Commit: commit, Machine: machine}, nil
 }
 
-// measuredCommit ignores changes of the documentation, so that writing the pages does not outdate their figures.
+// measuredCommit returns the last commit that changed the product. So writing the pages does not outdate their figures, and a fix to
+// one benchmark does not outdate the others. Only changes of the documentation may be uncommitted.
 func measuredCommit() (string, error) {
 	code := []string{"--", ":/", ":/!docs", ":/!*.md", ":/!bench/tables.tmpl"}
-	commit, logErr := exec.Command("git", append([]string{"log", "-1", "--pretty=format:%h"}, code...)...).Output()
+	product := slices.Concat(code, []string{":/!bench", ":/!interop", ":/!internal/testing", ":/!*_test.go"})
+	commit, logErr := exec.Command("git", append([]string{"log", "-1", "--pretty=format:%h"}, product...)...).Output()
 	changes, statusErr := exec.Command("git", append([]string{"status", "--porcelain"}, code...)...).Output()
 	if len(changes) > 0 {
 		commit = append(commit, "-dirty"...)
