@@ -44,7 +44,7 @@ run_failover() { program ./bench/cluster -etcd failover -rounds 1; }
 run_distant() { program ./bench/distant -run '(5,000/s|unthrottled|franz-go, 5,000/s.*250ms|WAL store.*|long tail.*)$'; }
 run_fluss() { peer_bench 'Fluss/^(fluss|synced|tidemark)$'; }
 run_large() { peer_bench Fluss/large; }
-run_keys() { peer_bench Keys; }
+run_keys() { peer_bench 'Keys/^(tenth|all|3million)$'; }
 run_planes() { python_bench venv planes_bench.py 10 3; }
 run_ingest() { python_bench venv ingest_bench.py 1000000 10 throughput,latency; }
 run_capture() { python_bench venv-lake capture_bench.py rates latency; }
@@ -79,6 +79,7 @@ run_tables() {
 	integration_bench OneLookup 20000x
 	package_bench ./internal/engine/logtablet Requests 1024x
 }
+run_widekeys() { peer_bench Keys/wide; }
 run_appends() { peer_bench Appends; }
 run_partitions() { integration_bench 'Partitioned|SmallWrites' 1x; }
 run_aged() { python_bench venv aged_bench.py && package_bench ./tablet ShortPrograms 1x; }
