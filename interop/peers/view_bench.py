@@ -51,7 +51,7 @@ def generate(count: int) -> pa.Table:
     numbers = np.arange(count)
     customers = np.random.default_rng(1).integers(1, CUSTOMERS, count, endpoint=True)
     customers[BATCH - 1 :: BATCH] = 0
-    times = np.datetime64("2026-01-31T08:00", "us") + numbers * (1_000_000 // RATE)
+    times = np.datetime64("2026-01-31T08:00", "us") + numbers * np.timedelta64(1_000_000 // RATE, "us")
     return pa.table([customers, times, numbers % 251], schema=SCHEMA)
 
 
