@@ -47,24 +47,30 @@ func (s *Buckets) States(ctx context.Context, buckets []protocol.Bucket) ([]*pro
 		}
 		byLeader[leader] = append(byLeader[leader], i)
 	}
-	var calls errgroup.Group
-	for leader, positions := range byLeader {
-		calls.Go(func() (failure error) {
-			for page := range slices.Chunk(positions, flightrpc.MaxDescribedBuckets) {
-				led := make([]protocol.Bucket, len(page))
-				for i, at := range page {
-					led[i] = buckets[at]
-				}
-				known, err := s.statesAt(ctx, leader, led)
-				for i, at := range page {
-					states[at] = known[i]
-				}
-				failure = cmp.Or(failure, err)
+	describeLed := func(leader protocol.Node) (failure error) {
+		for page := range slices.Chunk(byLeader[leader], flightrpc.MaxDescribedBuckets) {
+			led := make([]protocol.Bucket, len(page))
+			for i, at := range page {
+				led[i] = buckets[at]
 			}
-			return failure
-		})
+			known, err := s.statesAt(ctx, leader, led)
+			for i, at := range page {
+				states[at] = known[i]
+			}
+			failure = cmp.Or(failure, err)
+		}
+		return failure
 	}
-	return states, calls.Wait()
+	// This node's buckets take the caller's goroutine, since starting another costs more than describing one bucket.
+	self := s.nodes.node(s.nodes.self())
+	var calls errgroup.Group
+	for leader := range byLeader {
+		if leader != self {
+			calls.Go(func() error { return describeLed(leader) })
+		}
+	}
+	err := describeLed(self)
+	return states, cmp.Or(err, calls.Wait())
 }
 
 // statesAt asks for each bucket by itself if the one call fails, as when a bucket has just moved.
@@ -85,23 +91,25 @@ func describeEach(
 ) ([]*protocol.BucketState, error) {
 	states := make([]*protocol.BucketState, len(buckets))
 	failures := make([]error, len(buckets))
+	describeFrom := func(first int) {
+		for i := first; i < len(buckets); i += stateCalls {
+			if ctx.Err() != nil {
+				failures[i] = context.Cause(ctx)
+				return
+			}
+			state, err := describe(ctx, buckets[i])
+			if err == nil {
+				states[i] = &state
+			}
+			failures[i] = err
+		}
+	}
 	// A goroutine for each bucket would spend a third of its time on growing its stack.
 	var workers sync.WaitGroup
-	for first := range min(stateCalls, len(buckets)) {
-		workers.Go(func() {
-			for i := first; i < len(buckets); i += stateCalls {
-				if ctx.Err() != nil {
-					failures[i] = context.Cause(ctx)
-					return
-				}
-				state, err := describe(ctx, buckets[i])
-				if err == nil {
-					states[i] = &state
-				}
-				failures[i] = err
-			}
-		})
+	for first := 1; first < min(stateCalls, len(buckets)); first++ {
+		workers.Go(func() { describeFrom(first) })
 	}
+	describeFrom(0)
 	workers.Wait()
 	return states, cmp.Or(failures...)
 }
