@@ -22,6 +22,9 @@ const (
 // LoadMark is in the name of each staged table of a load.
 const LoadMark = "__load_"
 
+// ErrLoadDropped means that a load was stored, and then dropped by another caller.
+var ErrLoadDropped = errors.New("the load was dropped")
+
 // lastLoadKey gets a new version whenever a load into a table begins.
 func lastLoadKey(target meta.TableID) string { return fmt.Sprint("tables/last-load/", target) }
 
@@ -127,6 +130,7 @@ func (c *Catalog) DropLoad(ctx context.Context, l Load) error {
 }
 
 // BeginLoad durably stores a load and creates its staged table, a log with one bucket that has the rights of the target's present name.
+// It fails with [ErrLoadDropped] if that table is gone before the call returns.
 func (c *Catalog) BeginLoad(ctx context.Context, l Load, target meta.TableID, schema *arrow.Schema) (*Table, error) {
 	command, proposed, err := c.planCreate(l.Staged, schema, protocol.Options{})
 	if err != nil {
@@ -150,12 +154,20 @@ func (c *Catalog) BeginLoad(ctx context.Context, l Load, target meta.TableID, sc
 		change.Command.Put = append(change.Command.Put, meta.PutKv{Key: lastLoadKey(t.ID), Value: []byte(l.Staged)})
 		err = c.Commit(ctx, &change)
 		if err == nil {
-			return c.Table(l.Staged)
+			return c.stagedTable(l)
 		}
 		if stored, _ := c.log.View().Get(loadPrefix + l.Staged); stored.Version != l.Version || !errors.Is(err, meta.ConfigConflict) {
 			return nil, err
 		}
 	}
+}
+
+func (c *Catalog) stagedTable(l Load) (*Table, error) {
+	staged, err := c.Table(l.Staged)
+	if errors.Is(err, ErrNotFound) {
+		return nil, ErrLoadDropped
+	}
+	return staged, err
 }
 
 // IsStagingOnly reports whether a change does no more than begin a load, lock a table for it, or end one that has not stopped.

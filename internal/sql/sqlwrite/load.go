@@ -99,13 +99,17 @@ func (l *load) stage(t *tablecatalog.Table, schema *arrow.Schema, hasChanges boo
 	if l.staged == nil {
 		creating, cancel := context.WithTimeout(l.ctx, tableservice.CallTimeout)
 		defer cancel()
-		if l.staged, err = s.o.Catalog.BeginLoad(creating, record, t.ID, schema); err != nil {
+		l.staged, err = s.o.Catalog.BeginLoad(creating, record, t.ID, schema)
+		if errors.Is(err, tablecatalog.ErrLoadDropped) {
+			return errLoadDropped
+		}
+		if err != nil {
 			return err
 		}
 	}
 	l.hasRecord = true
 	l.writer, err = s.openWriter(l.ctx, l.staged, schema, l.noteEnd)
-	return err
+	return l.explain(err)
 }
 
 func (l *load) noteEnd(routed flightrpc.Routed) {

@@ -878,3 +878,34 @@ func TestADropOfAnUncommittedLoadFailsAfterItsCommit(t *testing.T) {
 		require.ErrorIs(t, err, meta.ConfigConflict)
 	})
 }
+
+func TestAStatementSaysThatItsLoadWasDroppedAtWhicheverStep(t *testing.T) {
+	for step, isDropped := int32(1), true; isDropped; step++ {
+		withTables(t, func(t *testing.T, r *rig) {
+			r.create(partitioned)
+			isDropped = false
+			var steps atomic.Int32
+			drop := func() {
+				loads := tablecatalog.Loads(r.node.Meta.View())
+				if slices.ContainsFunc(loads, isStaging) && steps.Add(1) == step {
+					isDropped = true
+					require.NoError(t, r.node.Catalog.DropLoad(r.ctx, loads[0]))
+				}
+			}
+			p := r.newProcess(func() error {
+				drop()
+				return nil
+			})
+			p.ctx = racingContext{Context: p.ctx, race: drop}
+			err := <-p.start(r, threeRows)
+			if !isDropped {
+				require.NoError(t, err)
+				require.Greater(t, step, int32(3), "steps before the commit")
+				return
+			}
+			require.Regexp(t, "purge.* Rows stored before that: 0$", err, "step %d", step)
+			require.Empty(t, r.rows("t"))
+			r.requireNoLoad()
+		})
+	}
+}
