@@ -6,5 +6,5 @@ import "embed"
 
 // Files has the modules, in src/tidemark.
 //
-//go:embed src/tidemark/*.py src/tidemark/_server/*.py src/tidemark/_server/*/*.py
+//go:embed src/tidemark/*.py src/tidemark/*/*.py src/tidemark/*/*/*.py
 var Files embed.FS

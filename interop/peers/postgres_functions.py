@@ -34,9 +34,9 @@ from postgres_arguments import (
     WORDS,
 )
 from psycopg.types.string import TextLoader
-from tidemark._connection import Description
-from tidemark._errors import Error
-from tidemark._pushdown import quote_text
+from tidemark._client.connection import Description
+from tidemark._client.errors import Error
+from tidemark._client.quoting import quote_text
 from tidemark._server.postgres.catalog import Catalog
 from tidemark._server.postgres.constants import constant
 from tidemark._server.postgres.objects import Objects
@@ -44,7 +44,7 @@ from tidemark._server.postgres.parameters import Parameters
 from tidemark._server.postgres.rewrite import rewrite
 from tidemark._server.postgres.session import Session
 from tidemark._server.postgres.tokens import respelled
-from tidemark._statement import Statement
+from tidemark._engine.syntax.statement import Statement
 
 MANUAL = Path(__file__).parents[2] / "docs" / "reference" / "postgres-differences.md"
 SEED = os.environ.get("TEST_SEED") or "1"

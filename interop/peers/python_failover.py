@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pyarrow as pa
 import tidemark
-from tidemark import _write
+from tidemark._client import write as _write
 
 ROUNDS, ROWS = 8, 3000
 SCHEMA = pa.schema({"k": pa.int64(), "n": pa.int64()})

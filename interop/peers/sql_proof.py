@@ -58,7 +58,7 @@ def connect(node: str, user: str = "alice") -> tidemark.Database:
 
 def without_files(node: str) -> tidemark.Database:
     db = connect(node)
-    with mock.patch.dict(sys.modules, {"tidemark._lakefs": None}):  # as without fsspec
+    with mock.patch.dict(sys.modules, {"tidemark._engine.lake.filesystem": None}):  # as without fsspec
         db.sql("select 1")
     return db
 

@@ -15,7 +15,7 @@ import duckdb
 import psycopg
 import pyarrow as pa
 import tidemark
-from tidemark._sqlwrite import store
+from tidemark._engine.write.insert import store
 
 ORDERS = {"id": [1, 2, 3], "city": ["Bergen", "Bergen", "Oslo"], "total": [5, 7, 1]}
 

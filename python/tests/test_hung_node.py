@@ -10,8 +10,8 @@ import pyarrow as pa
 from pyarrow import flight
 
 from tidemark import UnavailableError
-from tidemark._connection import Connection
-from tidemark._errors import translated
+from tidemark._client.connection import Connection
+from tidemark._client.errors import translated
 
 BATCH = pa.record_batch({"a": [1]})
 

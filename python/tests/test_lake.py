@@ -17,8 +17,8 @@ import pyarrow.parquet as pq
 from support import ServerTest, shell
 
 import tidemark
-from tidemark._connection import Connection
-from tidemark._lakecache import File, FileCache, fetch_range
+from tidemark._client.connection import Connection
+from tidemark._engine.lake.cache import File, FileCache, fetch_range
 
 NAN, INF = float("nan"), float("inf")
 TIMES = [-(2**31) - 1, -1, 0, 1_700_000_001]
@@ -68,7 +68,7 @@ class LakeTest(ServerTest):
     def setUp(self) -> None:
         super().setUp()
         self.flight = self.enterContext(tidemark.connect())
-        with mock.patch.dict(sys.modules, {"tidemark._lakefs": None}):  # as without fsspec
+        with mock.patch.dict(sys.modules, {"tidemark._engine.lake.filesystem": None}):  # as without fsspec
             self.flight.sql("select 1")
 
     def create(self, rows: Any, **options: Any) -> None:
@@ -108,7 +108,7 @@ class LakeTest(ServerTest):
         self.db.write(self.name, rows)
         self.check("describe T", "select columns(*)::varchar from T", "select count(*) from (from T)")
         for limit in "_SHORT_TAIL_ROWS", "_SHORT_TAIL_BYTES":
-            with mock.patch(f"tidemark._lake.{limit}", 0):
+            with mock.patch(f"tidemark._engine.lake.lakes.{limit}", 0):
                 self.check("describe T", "select columns(*)::varchar from T", "select count(*) from (from T)")
 
     def test_any_text_can_name_a_nested_field(self) -> None:
@@ -218,7 +218,7 @@ class LakeTest(ServerTest):
                 self.sync()
             query = f"from {self.name} where v >= {rng.choice([0, step // 2])} order by k"
             want = reference.sql(query).fetchall()
-            with mock.patch("tidemark._lakeplan._ROWS_PER_SCAN", rng.choice([0, 1000])):
+            with mock.patch("tidemark._engine.lake.plan._ROWS_PER_SCAN", rng.choice([0, 1000])):
                 self.assertEqual(self.db.sql(query).fetchall(), want, step)
             with mock.patch.object(Connection, "action_once", without_positions):
                 self.assertEqual(self.db.sql(query).fetchall(), want, step)
@@ -312,7 +312,7 @@ class LakeTest(ServerTest):
                 self.assertTrue(many_wait.wait(60))
             return fetch_range(connection, file, *arguments)
 
-        with mock.patch("tidemark._lakecache.fetch_range", fetch), mock.patch("tidemark._lakefs.fetch_range", fetch):
+        with mock.patch("tidemark._engine.lake.cache.fetch_range", fetch), mock.patch("tidemark._engine.lake.filesystem.fetch_range", fetch):
             for column in "ab":
                 self.assertEqual(self.db.sql(f"select sum({column}) from {self.name}").fetchall(), [(1770,)])
         self.assertEqual(len(fetched), 60)
@@ -321,7 +321,7 @@ class LakeTest(ServerTest):
         files = [File(1, 10, str(n)) for n in range(3)]
         cache = FileCache(self.db._connection, capacity=19)
         answers = [tidemark.UnavailableError("down"), b"0123456789", b"abcdefghij", b"ABCDEFGHIJ"]
-        with mock.patch("tidemark._lakecache.fetch_range", side_effect=answers):
+        with mock.patch("tidemark._engine.lake.cache.fetch_range", side_effect=answers):
             cache.expect(1, files)
             self.assertIsNone(cache.read(files[0], 2, 4))
             self.assertEqual(cache.read(files[0], 2, 4), b"23")
@@ -341,7 +341,7 @@ class LakeTest(ServerTest):
             return content[start:end]
 
         cache = FileCache(self.db._connection, capacity=64 << 20)
-        with mock.patch("tidemark._lakecache.fetch_range", fetch):
+        with mock.patch("tidemark._engine.lake.cache.fetch_range", fetch):
             for _ in range(2):
                 cache.expect(1, files)
                 for file, start, end in ranges:

@@ -15,7 +15,9 @@ import pyarrow.dataset as ds
 from support import ServerTest, shell
 
 import tidemark
-from tidemark import _expression, _progress, _scan
+from tidemark._client import expression as _expression
+from tidemark._client import progress as _progress
+from tidemark._client import scan as _scan
 
 DATA = pa.table(
     {

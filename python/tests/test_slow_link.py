@@ -11,7 +11,7 @@ import pyarrow as pa
 from support import ServerTest
 
 import tidemark
-from tidemark import _connection
+from tidemark._client import connection as _connection
 
 BYTES_PER_SECOND = 400_000
 ROWS = pa.table({"v": [os.urandom(1000) for _ in range(1500)]})

@@ -8,7 +8,7 @@ import pyarrow.dataset as ds
 from support import ServerTest
 
 import tidemark
-from tidemark import _sqlscan
+from tidemark._engine.scan import queries as _sqlscan
 
 
 class SQLTest(ServerTest):

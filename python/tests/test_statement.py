@@ -2,7 +2,7 @@
 
 import unittest
 
-from tidemark._statement import Statement, split
+from tidemark._engine.syntax.statement import Statement, split
 
 
 class StatementTest(unittest.TestCase):

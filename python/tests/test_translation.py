@@ -9,8 +9,8 @@ from unittest import mock
 
 import pyarrow as pa
 
-from tidemark._connection import Description
-from tidemark._plainviews import PlainView
+from tidemark._client.connection import Description
+from tidemark._engine.plainviews import PlainView
 from tidemark._server.views import plain, task
 from tidemark._server.views.inherit import former_columns
 from tidemark._server.views.plan import Planner, Program

@@ -28,12 +28,12 @@ class Spy(ds.FileSystemDataset):
 
 
 class WorkaroundTest(unittest.TestCase):
-    def test_an_expression_has_no_accessors(self) -> None:  # _expression.decode
+    def test_an_expression_has_no_accessors(self) -> None:  # expression.decode
         public = {name for name in dir(pc.Expression) if not name.startswith("_")}
         builders = {"cast", "equals", "is_nan", "is_null", "is_valid", "isin", "from_substrait", "to_substrait"}
         self.assertEqual(public - builders, set())
 
-    def test_the_metadata_of_a_schema_drops_repeated_keys(self) -> None:  # _expression._metadata
+    def test_the_metadata_of_a_schema_drops_repeated_keys(self) -> None:  # expression._metadata
         schema = pa.schema([], pa.KeyValueMetadata([(b"call", b"a"), (b"call", b"b")]))
         self.assertEqual(len(schema.metadata), 1)
 

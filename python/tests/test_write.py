@@ -18,7 +18,8 @@ import pyarrow.csv
 from support import ServerTest, restart, shell
 
 import tidemark
-from tidemark import _feed, _write
+from tidemark._client import feed as _feed
+from tidemark._client import write as _write
 
 
 class WriteTest(ServerTest):

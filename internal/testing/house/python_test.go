@@ -10,9 +10,13 @@ import (
 )
 
 func TestThePythonClientImportsNothingOfTheServer(t *testing.T) {
-	modules, err := fs.Glob(python.Files, "src/tidemark/*.py")
-	require.NoError(t, err)
-	require.NotEmpty(t, modules)
+	var modules []string
+	for _, folder := range []string{"", "_client/", "_engine/", "_engine/*/"} {
+		found, err := fs.Glob(python.Files, "src/tidemark/"+folder+"*.py")
+		require.NoError(t, err)
+		require.NotEmpty(t, found)
+		modules = append(modules, found...)
+	}
 	for _, module := range modules {
 		source, err := python.Files.ReadFile(module)
 		require.NoError(t, err)

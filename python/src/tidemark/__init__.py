@@ -2,9 +2,9 @@
 
 from typing import TYPE_CHECKING, Any
 
-from ._capture import Capture, CaptureCheck, CapturedTable, Captures, Verification
-from ._database import Database, connect
-from ._errors import (
+from ._client.capture import Capture, CaptureCheck, CapturedTable, Captures, Verification
+from ._client.database import Database, connect
+from ._client.errors import (
     AbortedError,
     AlreadyExistsError,
     AuthenticationError,
@@ -22,14 +22,14 @@ from ._errors import (
     UnavailableError,
     ViewStoppedError,
 )
-from ._follow import Follower
-from ._rebuild import Rebuild, RebuildCheck
-from ._scan import Scan
-from ._views import View, ViewPlan, Views, ViewVerification
-from ._warnings import ResultWarning
+from ._client.follow import Follower
+from ._client.rebuild import Rebuild, RebuildCheck
+from ._client.scan import Scan
+from ._client.views import View, ViewPlan, Views, ViewVerification
+from ._client.warnings import ResultWarning
 
 if TYPE_CHECKING:
-    from ._table import Table
+    from ._client.table import Table
 
 __version__ = "0.11.0"
 
@@ -74,6 +74,6 @@ def __getattr__(name: str) -> Any:
     """Table is imported late, since its base class makes pyarrow import pandas."""
     if name != "Table":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from ._table import Table
+    from ._client.table import Table
 
     return Table

@@ -240,7 +240,7 @@ func comparedAsText(column string) string {
 var anyNumber = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^-?\d+(?:\.\d+)?$`) })
 
 // InSort has a warning if most values in a sample of a sorted column are numbers, and those have another order as text.
-// _sqlwarnings.py has the same rule.
+// The Python package's _engine/checks/warnings.py has the same rule.
 func InSort(column string, sample []string) []string {
 	numbers := slices.DeleteFunc(slices.Clone(sample), func(text string) bool { return !anyNumber().MatchString(text) })
 	slices.Sort(numbers)

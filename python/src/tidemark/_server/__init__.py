@@ -1,1 +1,1 @@
-"""What the server runs in its SQL workers. The client imports nothing of this subpackage."""
+"""What the server runs in its SQL workers. Neither the client nor the engine imports it."""

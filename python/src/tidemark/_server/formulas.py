@@ -2,8 +2,8 @@
 
 from collections.abc import Collection
 
-from .._lineage import Lineage, Stored
-from .._node import Node
+from tidemark._engine.syntax.lineage import Lineage, Stored
+from tidemark._engine.syntax.node import Node
 
 QUOTIENTS = ("/", "avg", "mean")
 OF_FLOATS = {"power", "pow", "^", "**", "sqrt", "exp", "ln"}  # PostgreSQL has these for decimals too

@@ -4,9 +4,10 @@ import re
 
 import pyarrow as pa
 
-from ..._node import Node
-from ..._syntax import VARIABLE
-from ..._tree import Tree, type_of_cast
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.parser import VARIABLE
+from tidemark._engine.syntax.tree import Tree, type_of_cast
+
 from .functions import steps
 from .numbers import DECIMAL, WHOLE_NUMBERS, is_cast_to_text
 from .session import Session

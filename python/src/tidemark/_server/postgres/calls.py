@@ -3,8 +3,9 @@
 from collections.abc import Callable
 from functools import partial
 
-from ..._node import Node
-from ..._tree import Tree, constant_text, is_untyped
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.tree import Tree, constant_text, is_untyped
+
 from . import functions
 from .dialect import reads_catalog
 from .functions import unsupported

@@ -9,9 +9,10 @@ from typing import Any, TypeVar, cast
 
 import duckdb
 
-from ..._errors import NotFoundError
-from ..._pushdown import quote_name
-from ..._sqltarget import is_temporary
+from tidemark._client.errors import NotFoundError
+from tidemark._client.quoting import quote_name
+from tidemark._engine.syntax.target import is_temporary
+
 from .known import KnownTables
 from .relations import RELATIONS
 

@@ -3,9 +3,10 @@
 import re
 from decimal import Decimal
 
-from ..._errors import InvalidError
-from ..._pushdown import quote_text
-from ..._sqltypes import MAX_DIGITS
+from tidemark._client.errors import InvalidError
+from tidemark._client.quoting import quote_text
+from tidemark._engine.types import MAX_DIGITS
+
 from .functions import unsupported
 
 _INTEGERS = {"SMALLINT", "INTEGER", "BIGINT", "INT2", "INT4", "INT8"}

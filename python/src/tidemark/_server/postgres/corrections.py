@@ -7,8 +7,9 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
-from ..._node import Node
-from ..._tree import Tree, constant_text, is_untyped
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.tree import Tree, constant_text, is_untyped
+
 from .functions import steps
 from .session import Session
 

@@ -3,11 +3,12 @@
 import re
 from itertools import pairwise
 
-from ..._errors import InvalidError, NotFoundError
-from ..._node import Node
-from ..._pushdown import quote_name, quote_text
-from ..._statement import Statement
-from ..._tree import Tree, constant_text, type_of_cast
+from tidemark._client.errors import InvalidError, NotFoundError
+from tidemark._client.quoting import quote_name, quote_text
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.statement import Statement
+from tidemark._engine.syntax.tree import Tree, constant_text, type_of_cast
+
 from .functions import unsupported
 from .objects import CHAR, FUNCTIONS, SCHEMA_PATH, TABLE_FUNCTIONS, TYPES, Objects
 from .relations import RELATIONS

@@ -5,9 +5,10 @@ They are no macros, so that the stored query of a view needs nothing but DuckDB.
 
 import re
 
-from ..._errors import InvalidError
-from ..._pushdown import quote_text
-from ..._syntax import VARIABLE, _parser, _parser_lock
+from tidemark._client.errors import InvalidError
+from tidemark._client.quoting import quote_text
+from tidemark._engine.syntax.parser import VARIABLE, _parser, _parser_lock
+
 from .catalog import reserved_words
 
 _STRIDE = "CAST($1 AS INTERVAL)"

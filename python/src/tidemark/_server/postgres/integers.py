@@ -2,11 +2,12 @@
 
 import re
 
-from ..._lineage import Lineage
-from ..._node import Node
-from ..._sqltypes import is_duckdb_1
-from ..._tree import TEXT, UNTYPED, Tree, is_untyped, sql_of
-from ..formulas import Formula
+from tidemark._engine.syntax.lineage import Lineage
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, is_untyped, sql_of
+from tidemark._engine.types import is_duckdb_1
+from tidemark._server.formulas import Formula
+
 from .corrections import is_written, keep_written
 from .numbers import DECIMAL, INTEGERS, SMALL_INTEGERS, WHOLE_NUMBERS
 from .session import Session

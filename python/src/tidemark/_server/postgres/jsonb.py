@@ -5,12 +5,13 @@ import re
 from decimal import Decimal
 from typing import Any
 
-from ..._errors import InvalidError
-from ..._lineage import Lineage, Stored
-from ..._node import Node
-from ..._pushdown import quote_text
-from ..._syntax import VARIABLE
-from ..._tree import Tree, constant_text, is_untyped
+from tidemark._client.errors import InvalidError
+from tidemark._client.quoting import quote_text
+from tidemark._engine.syntax.lineage import Lineage, Stored
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.parser import VARIABLE
+from tidemark._engine.syntax.tree import Tree, constant_text, is_untyped
+
 from .constants import constant
 from .functions import steps, unsupported
 from .parameters import NUMBERED

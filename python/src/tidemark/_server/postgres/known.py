@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from ..._connection import Connection, Document
+from tidemark._client.connection import Connection, Document
 
 
 class KnownTables:

@@ -4,11 +4,12 @@ import re
 
 import pyarrow as pa
 
-from ..._constants import _decimals
-from ..._lineage import Stored
-from ..._node import Node
-from ..._sqltypes import MAX_DIGITS, is_duckdb_1
-from ..._tree import TEXT, UNTYPED, Tree, is_untyped, type_of_cast
+from tidemark._engine.checks.constants import _decimals
+from tidemark._engine.syntax.lineage import Stored
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, is_untyped, type_of_cast
+from tidemark._engine.types import MAX_DIGITS, is_duckdb_1
+
 from .constants import BYTES, CONVERTED, HEX_BYTES, constant, elements, exact_number
 from .numbers import DECIMAL, WHOLE_NUMBERS
 from .session import Session

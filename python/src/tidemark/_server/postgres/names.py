@@ -2,8 +2,9 @@
 
 from collections.abc import Iterator
 
-from ..._node import Node
-from ..._tree import Tree, expands, select_list
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.tree import Tree, expands, select_list
+
 from .session import Session
 
 _NO_NAME = "?column?"

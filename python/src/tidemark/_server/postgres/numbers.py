@@ -4,9 +4,10 @@ import re
 
 import pyarrow as pa
 
-from ..._node import Node
-from ..._sqltypes import MAX_DIGITS
-from ..._tree import TEXT, Tree, is_untyped, type_of_cast, verb_of
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.tree import TEXT, Tree, is_untyped, type_of_cast, verb_of
+from tidemark._engine.types import MAX_DIGITS
+
 from .constants import exact_number
 from .session import Session
 from .texts import FLOAT_TEXTS

@@ -8,10 +8,11 @@ from typing import Any
 import duckdb
 import pyarrow as pa
 
-from ..._errors import NotFoundError
-from ..._pushdown import quote_name, quote_text
-from ..._sqlnames import INTERNAL
-from ..._sqltarget import is_temporary
+from tidemark._client.errors import NotFoundError
+from tidemark._client.quoting import quote_name, quote_text
+from tidemark._engine.names import INTERNAL
+from tidemark._engine.syntax.target import is_temporary
+
 from .catalog import Catalog, name_parts, reserved_words
 from .relations import RELATIONS
 

@@ -3,11 +3,12 @@
 Most such orders meet no null, and deserve no notice. So a query counts the nulls that it sorts, in a sequence.
 """
 
-from ..._lineage import Lineage, Source, Stored
-from ..._node import Node, walk
-from ..._pushdown import quote_name, quote_text
-from ..._sqlnames import INTERNAL
-from ..._tree import Tree, expression, sql_of_query
+from tidemark._client.quoting import quote_name, quote_text
+from tidemark._engine.names import INTERNAL
+from tidemark._engine.syntax.lineage import Lineage, Source, Stored
+from tidemark._engine.syntax.node import Node, walk
+from tidemark._engine.syntax.tree import Tree, expression, sql_of_query
+
 from .session import Session
 
 DIFFERENCE = "DESC without NULLS FIRST or NULLS LAST puts nulls last here, and first in PostgreSQL"

@@ -1,8 +1,8 @@
 """Finds the catalog's columns behind those of a result. DuckDB has one type for text, name and regproc, so only their origin tells."""
 
-from ..._node import Node, walk
-from ..._syntax import parse
-from ..._tree import select_list
+from tidemark._engine.syntax.node import Node, walk
+from tidemark._engine.syntax.parser import parse
+from tidemark._engine.syntax.tree import select_list
 
 _KEEP_TYPE = {"array_agg", "list", "unnest", "min", "max"}  # or that of the elements
 

@@ -4,8 +4,9 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from ..._errors import InvalidError
-from ..._tree import Tree
+from tidemark._client.errors import InvalidError
+from tidemark._engine.syntax.tree import Tree
+
 from .constants import constant
 
 NUMBERED = "Parser Error: parameters are written $1, $2 and so on"

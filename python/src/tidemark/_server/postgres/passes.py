@@ -6,7 +6,8 @@ To add one, write a function of the tree and the session, and enter it below wit
 from collections.abc import Callable
 from graphlib import TopologicalSorter
 
-from ..._tree import Tree
+from tidemark._engine.syntax.tree import Tree
+
 from .arrays import print_arrays, unnest_together
 from .calls import bin_times, expand_series, match_patterns, subtract_instants, supply_functions
 from .corrections import mark_written

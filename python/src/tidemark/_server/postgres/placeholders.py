@@ -5,10 +5,11 @@ PostgreSQL makes them numeric and text. An incremental model of dbt keeps the ty
 
 import duckdb
 
-from ..._node import Node
-from ..._pushdown import quote_name
-from ..._sqltypes import MAX_DIGITS
-from ..._tree import Tree, is_untyped
+from tidemark._client.quoting import quote_name
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.tree import Tree, is_untyped
+from tidemark._engine.types import MAX_DIGITS
+
 from .numbers import DECIMAL, bare_casts
 from .session import Session
 

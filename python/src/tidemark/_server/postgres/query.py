@@ -9,21 +9,22 @@ from typing import Any
 import duckdb
 import pyarrow as pa
 
-from ..._connection import Description, Document
-from ..._pushdown import quote_name, quote_text
-from ..._sql import Engine
-from ..._sqlcasts import TextColumn
-from ..._sqlchange import Change
-from ..._sqlresult import Rows, rows_of
-from ..._sqltables import full_name
-from ..._sqltarget import CREATE_PLAIN_VIEW, CREATE_VIEW, target_of
-from ..._sqlview import with_column_names
-from ..._sqlwrite import Write
-from ..._statement import Statement, split
-from ..._tree import type_name
-from ..._warnings import warn
-from ..worker.plainviews import POSTGRES_TYPE, PlainViewWrite
-from ..worker.query import Query
+from tidemark._client.connection import Description, Document
+from tidemark._client.quoting import quote_name, quote_text
+from tidemark._client.warnings import warn
+from tidemark._engine.engine import Engine
+from tidemark._engine.result import Rows, rows_of
+from tidemark._engine.syntax.statement import Statement, split
+from tidemark._engine.syntax.target import CREATE_PLAIN_VIEW, CREATE_VIEW, target_of
+from tidemark._engine.syntax.tree import type_name
+from tidemark._engine.tables import full_name
+from tidemark._engine.write.casts import TextColumn
+from tidemark._engine.write.change import Change
+from tidemark._engine.write.insert import Write
+from tidemark._engine.write.view import with_column_names
+from tidemark._server.worker.plainviews import POSTGRES_TYPE, PlainViewWrite
+from tidemark._server.worker.query import Query
+
 from . import orders
 from .catalog import Catalog
 from .constants import constant

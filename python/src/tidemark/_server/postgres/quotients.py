@@ -5,9 +5,10 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
 
-from ..._node import Node
-from ..._tree import TEXT, UNTYPED, Tree, sql_of, type_of_cast
-from ..formulas import OF_FLOATS, QUOTIENTS, Formula, is_quotient
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, sql_of, type_of_cast
+from tidemark._server.formulas import OF_FLOATS, QUOTIENTS, Formula, is_quotient
+
 from . import decimals
 from .constants import exact_number
 from .numbers import DECIMAL, INTEGERS, WHOLE_NUMBERS, bare_casts

@@ -6,8 +6,9 @@ from itertools import combinations
 
 import duckdb
 
-from ..._pushdown import quote_text
-from ..._syntax import evaluate
+from tidemark._client.quoting import quote_text
+from tidemark._engine.syntax.parser import evaluate
+
 from .corrections import Call
 from .functions import REGEXP_PART
 

@@ -4,13 +4,14 @@ import re
 from contextlib import suppress
 from functools import cache
 
-from ..._errors import InvalidError
-from ..._node import Node
-from ..._sqlnames import in_duckdb_terms
-from ..._sqltarget import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, DELETE, target_of
-from ..._statement import _PIVOTS, Statement
-from ..._syntax import parse, unparse
-from ..._tree import Tree, is_writable, sql_of
+from tidemark._client.errors import InvalidError
+from tidemark._engine.names import in_duckdb_terms
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.parser import parse, unparse
+from tidemark._engine.syntax.statement import _PIVOTS, Statement
+from tidemark._engine.syntax.target import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, DELETE, target_of
+from tidemark._engine.syntax.tree import Tree, is_writable, sql_of
+
 from . import orders
 from .dialect import needs_objects
 from .functions import unsupported

@@ -1,8 +1,9 @@
 """The pass for comparisons of rows, such as (a, b) < (1, 2)."""
 
-from ..._node import Node
-from ..._sqltypes import is_duckdb_1
-from ..._tree import Tree
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.tree import Tree
+from tidemark._engine.types import is_duckdb_1
+
 from .functions import unsupported
 from .session import Session
 

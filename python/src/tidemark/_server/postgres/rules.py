@@ -9,13 +9,14 @@ from collections.abc import Callable
 
 import pyarrow as pa
 
-from ..._errors import InvalidError
-from ..._lineage import Stored
-from ..._node import Node
-from ..._sqltexttypes import TextComparisons, TextType
-from ..._sqltypes import is_duckdb_1
-from ..._tree import TEXT, UNTYPED, Tree, detailed_type_name, is_untyped, sql_of, type_of_cast
-from ..formulas import Formula
+from tidemark._client.errors import InvalidError
+from tidemark._engine.checks.texttypes import TextComparisons, TextType
+from tidemark._engine.syntax.lineage import Stored
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, detailed_type_name, is_untyped, sql_of, type_of_cast
+from tidemark._engine.types import is_duckdb_1
+from tidemark._server.formulas import Formula
+
 from . import regexps, texts, times
 from .constants import constant
 from .corrections import Call, Rule, is_written, whole_number, written_calls

@@ -5,13 +5,14 @@ from dataclasses import dataclass, field
 
 import duckdb
 
-from ..._connection import Description
-from ..._errors import InvalidError
-from ..._lineage import Lineage
-from ..._node import Node
-from ..._sqlcasts import TextColumn
-from ..._statement import Statement
-from ..._tree import Tree
+from tidemark._client.connection import Description
+from tidemark._client.errors import InvalidError
+from tidemark._engine.syntax.lineage import Lineage
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.statement import Statement
+from tidemark._engine.syntax.tree import Tree
+from tidemark._engine.write.casts import TextColumn
+
 from .objects import Objects
 from .parameters import Parameters
 

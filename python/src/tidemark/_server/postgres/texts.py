@@ -2,7 +2,8 @@
 
 import re
 
-from ..._syntax import VARIABLE
+from tidemark._engine.syntax.parser import VARIABLE
+
 from .corrections import Call
 from .functions import steps
 

@@ -4,16 +4,17 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 
-from ..._connection import Description
-from ..._lineage import Lineage, Source, Stored
-from ..._node import Node
-from ..._pushdown import quote_name, quote_text
-from ..._sqlcasts import TextColumn
-from ..._sqlcollations import CollatedKey, collated_origins
-from ..._sqltexttypes import TextComparisons, TextType, range_operands, sorted_values, text_types
-from ..._sqlwarnings import may_read
-from ..._syntax import evaluate
-from ..._tree import Tree, constant_text, is_untyped, sql_of, type_of_cast
+from tidemark._client.connection import Description
+from tidemark._client.quoting import quote_name, quote_text
+from tidemark._engine.checks.collations import CollatedKey, collated_origins
+from tidemark._engine.checks.texttypes import TextComparisons, TextType, range_operands, sorted_values, text_types
+from tidemark._engine.checks.warnings import may_read
+from tidemark._engine.syntax.lineage import Lineage, Source, Stored
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.parser import evaluate
+from tidemark._engine.syntax.tree import Tree, constant_text, is_untyped, sql_of, type_of_cast
+from tidemark._engine.write.casts import TextColumn
+
 from .session import Session
 
 # These take text, to which PostgreSQL converts a char(n) without its padding.

@@ -2,7 +2,8 @@
 
 import re
 
-from ..._pushdown import quote_text
+from tidemark._client.quoting import quote_text
+
 from .corrections import Call
 
 _VARIABLE_UNIT = "with a unit that is no constant, seconds lose their fraction and centuries begin a year earlier than in PostgreSQL; choose with CASE"

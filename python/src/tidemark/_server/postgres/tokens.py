@@ -3,9 +3,10 @@
 import re
 from collections.abc import Callable, Iterator
 
-from ..._errors import InvalidError
-from ..._sqlview import with_quoted_at
-from ..._statement import Statement
+from tidemark._client.errors import InvalidError
+from tidemark._engine.syntax.statement import Statement
+from tidemark._engine.write.view import with_quoted_at
+
 from .dialect import SCHEMAS, reads_catalog
 from .parameters import NUMBERED
 

@@ -2,8 +2,9 @@
 
 from dataclasses import dataclass
 
-from ..._node import Node, walk
-from ..._pushdown import quote_name
+from tidemark._client.quoting import quote_name
+from tidemark._engine.syntax.node import Node, walk
+
 from .average import Average
 from .check import function_of, is_aggregate, is_unnest
 from .shape import Relation, Select, Shape, UnsupportedError, query_of, reference_to, rewritten, sql_of, sql_of_query

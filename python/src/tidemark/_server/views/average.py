@@ -9,7 +9,8 @@ from dataclasses import dataclass
 
 import pyarrow as pa
 
-from ..._pushdown import quote_name
+from tidemark._client.quoting import quote_name
+
 from .sql import INTEGERS, Session
 
 _LONG_DOUBLE_ROWS = 2731  # 1 / 2731 is the first quotient that long double rounds differently

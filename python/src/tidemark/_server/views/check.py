@@ -6,12 +6,12 @@ from functools import cache
 from itertools import pairwise
 from typing import Any
 
-from ..._errors import InvalidError
-from ..._node import Node, walk
-from ..._plainviews import TABLE_FUNCTIONS
-from ..._statement import Statement
-from ..._syntax import _parser, _parser_lock, parse, tokenize
-from ..._tree import Tree, expression
+from tidemark._client.errors import InvalidError
+from tidemark._engine.plainviews import TABLE_FUNCTIONS
+from tidemark._engine.syntax.node import Node, walk
+from tidemark._engine.syntax.parser import _parser, _parser_lock, parse, tokenize
+from tidemark._engine.syntax.statement import Statement
+from tidemark._engine.syntax.tree import Tree, expression
 
 # DuckDB's catalog does not tell these from the functions that depend only on the time zone, which a view keeps.
 _UNSTABLE = {"now", "today", "in_search_path", "getvariable", "getenv", "version", "session_user", "user"}

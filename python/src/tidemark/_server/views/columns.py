@@ -7,8 +7,9 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from ..._lineage import alias_of
-from ..._node import Node, walk
+from tidemark._engine.syntax.lineage import alias_of
+from tidemark._engine.syntax.node import Node, walk
+
 from .check import is_unnest, walk_own
 from .shape import Table
 

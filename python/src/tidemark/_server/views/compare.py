@@ -4,8 +4,9 @@ import sys
 from collections.abc import Callable
 from contextlib import suppress
 
-from ..._connection import Document
-from ..._sqlnames import INTERNAL
+from tidemark._client.connection import Document
+from tidemark._engine.names import INTERNAL
+
 from .sql import Session
 
 _NUMBER, _IS_STORED = f'"{INTERNAL}number"', f'"{INTERNAL}stored"'

@@ -10,9 +10,10 @@ from typing import Any
 
 import pyarrow as pa
 
-from ..._node import Node, walk
-from ..._pushdown import quote_name
-from ..._sqlnames import INTERNAL
+from tidemark._client.quoting import quote_name
+from tidemark._engine.names import INTERNAL
+from tidemark._engine.syntax.node import Node, walk
+
 from .check import function_of
 from .sql import Session
 

@@ -4,7 +4,8 @@ import sys
 
 import pyarrow as pa
 
-from ..._pushdown import quote_name
+from tidemark._client.quoting import quote_name
+
 from .plan import ADD, Program
 from .shape import query_of
 from .sql import Session

@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from ..._pushdown import quote_name
+from tidemark._client.quoting import quote_name
+
 from .shape import Read, Shape, Table, UnsupportedError, sql_of
 from .sql import INTEGERS, Session
 

@@ -9,18 +9,19 @@ from functools import lru_cache
 import duckdb
 import pyarrow as pa
 
-from ..._connection import Description, Document
-from ..._errors import InvalidError, NotFoundError
-from ..._lineage import Lineage
-from ..._node import Node
-from ..._plainviews import PlainView, PlainViews, columns_among, misfit, query_tree, resolved, types_digest
-from ..._pushdown import quote_name
-from ..._sqlnames import in_duckdb_terms
-from ..._sqlresult import rows_of
-from ..._sqlview import with_quoted_at
-from ..._statement import Statement
-from ..._tree import expands
-from ..._warnings import warn
+from tidemark._client.connection import Description, Document
+from tidemark._client.errors import InvalidError, NotFoundError
+from tidemark._client.quoting import quote_name
+from tidemark._client.warnings import warn
+from tidemark._engine.names import in_duckdb_terms
+from tidemark._engine.plainviews import PlainView, PlainViews, columns_among, misfit, query_tree, resolved, types_digest
+from tidemark._engine.result import rows_of
+from tidemark._engine.syntax.lineage import Lineage
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.statement import Statement
+from tidemark._engine.syntax.tree import expands
+from tidemark._engine.write.view import with_quoted_at
+
 from .shape import Table
 from .sources import describe_columns, lineage_of, without_later_columns
 from .translation import Sources, translator

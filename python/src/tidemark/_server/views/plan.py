@@ -9,20 +9,21 @@ from difflib import get_close_matches
 
 import pyarrow as pa
 
-from ..._connection import Document
-from ..._constants import check_constants
-from ..._errors import InvalidError, NotFoundError
-from ..._node import Node, walk
-from ..._plainviews import PlainViews, expanded, named_views, with_sources
-from ..._pushdown import quote_name
-from ..._sqlcollations import collated_keys
-from ..._sqlnames import INTERNAL, in_duckdb_terms
-from ..._sqltexttypes import TextComparisons, text_types
-from ..._sqlview import KEPT_SETTINGS, with_quoted_at
-from ..._statement import Statement, split
-from ..._syntax import parse, tokenize
-from ..._warnings import warn
-from ..._withclause import inlined
+from tidemark._client.connection import Document
+from tidemark._client.errors import InvalidError, NotFoundError
+from tidemark._client.quoting import quote_name
+from tidemark._client.warnings import warn
+from tidemark._engine.checks.collations import collated_keys
+from tidemark._engine.checks.constants import check_constants
+from tidemark._engine.checks.texttypes import TextComparisons, text_types
+from tidemark._engine.names import INTERNAL, in_duckdb_terms
+from tidemark._engine.plainviews import PlainViews, expanded, named_views, with_sources
+from tidemark._engine.syntax.node import Node, walk
+from tidemark._engine.syntax.parser import parse, tokenize
+from tidemark._engine.syntax.statement import Statement, split
+from tidemark._engine.syntax.withclause import inlined
+from tidemark._engine.write.view import KEPT_SETTINGS, with_quoted_at
+
 from .add import Totals, plan_totals
 from .check import check_deterministic, function_of, with_ordered_texts
 from .columns import confined_columns, used_columns

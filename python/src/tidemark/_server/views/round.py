@@ -10,11 +10,12 @@ from typing import Protocol
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ..._connection import Document
-from ..._errors import InvalidError
-from ..._pushdown import quote_name
-from ..._sqlnames import INTERNAL
-from ..._sqlresult import Rows
+from tidemark._client.connection import Document
+from tidemark._client.errors import InvalidError
+from tidemark._client.quoting import quote_name
+from tidemark._engine.names import INTERNAL
+from tidemark._engine.result import Rows
+
 from .compare import Comparison
 from .inherit import InconvertibleError, converted
 from .plan import ADD, APPEND, Program, layout_of, with_current_averages

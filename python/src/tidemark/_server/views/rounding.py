@@ -4,7 +4,8 @@ The error of such a sum is relative to its terms, not to its result, which may b
 in a way that depends on DuckDB's plan.
 """
 
-from ..._node import Node, walk
+from tidemark._engine.syntax.node import Node, walk
+
 from .shape import UnsupportedError, meaning, query_of, rewritten, sql_of_query
 
 _SUMS = {"sum", "fsum", "sumkahan", "kahan_sum", "avg", "mean", "favg"}

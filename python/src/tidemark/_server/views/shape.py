@@ -12,12 +12,13 @@ from typing import Any
 
 import pyarrow as pa
 
-from ..._connection import Document
-from ..._node import Node, walk
-from ..._pushdown import quote_name
-from ..._sqlnames import INTERNAL
-from ..._syntax import is_variable, parse, unparse
-from ..._tree import expression as expression_of
+from tidemark._client.connection import Document
+from tidemark._client.quoting import quote_name
+from tidemark._engine.names import INTERNAL
+from tidemark._engine.syntax.node import Node, walk
+from tidemark._engine.syntax.parser import is_variable, parse, unparse
+from tidemark._engine.syntax.tree import expression as expression_of
+
 from .check import function_of, is_aggregate, is_unnest, walk_own
 
 _PLAIN_CLASSES = {"COLUMN_REF", "CONSTANT", "FUNCTION", "CAST", "TYPE", "OPERATOR", "COMPARISON", "CONJUNCTION"}

@@ -6,18 +6,19 @@ from dataclasses import asdict, replace
 
 import pyarrow as pa
 
-from ..._connection import Document
-from ..._errors import InvalidError
-from ..._lineage import Lineage, Source, Stored
-from ..._node import Node
-from ..._sqlcollations import collated_origins
-from ..._sqlhidden import exclude_from_stars, unnamed
-from ..._sqltexttypes import text_types
-from ..._statement import Statement
-from ..._syntax import parse
-from ..._tree import Tree
-from ..._withclause import inlined
-from ..formulas import Formula
+from tidemark._client.connection import Document
+from tidemark._client.errors import InvalidError
+from tidemark._engine.checks.collations import collated_origins
+from tidemark._engine.checks.hidden import exclude_from_stars, unnamed
+from tidemark._engine.checks.texttypes import text_types
+from tidemark._engine.syntax.lineage import Lineage, Source, Stored
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.parser import parse
+from tidemark._engine.syntax.statement import Statement
+from tidemark._engine.syntax.tree import Tree
+from tidemark._engine.syntax.withclause import inlined
+from tidemark._server.formulas import Formula
+
 from .columns import used_columns
 from .shape import Table
 from .sql import Session, listed

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
-from ..._pushdown import quote_name, quote_text
-from ..._sql import _views
-from ..._sqlnames import INTERNAL
-from ..._sqlresult import Rows, rows_of
+from tidemark._client.quoting import quote_name, quote_text
+from tidemark._engine.engine import _views
+from tidemark._engine.names import INTERNAL
+from tidemark._engine.result import Rows, rows_of
 
 if TYPE_CHECKING:
     import duckdb

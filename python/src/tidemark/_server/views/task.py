@@ -9,18 +9,19 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyarrow import flight
 
-from ..._connection import Description, Document, encode
-from ..._database import Database
-from ..._errors import InvalidError, NotFoundError
-from ..._plainviews import PlainViews, views_of, with_sources
-from ..._scan import Source, fetch, select
-from ..._sqlresult import Rows
-from ..._sqlscan import select_rows
-from ..._sqltables import full_name
-from ..._sqltypes import cut_nanoseconds, readable
-from ..._syntax import tokenize
-from ..._warnings import warn
-from ..postgres.session import CORRECTS_CALLS, IS_STRICT
+from tidemark._client.connection import Description, Document, encode
+from tidemark._client.database import Database
+from tidemark._client.errors import InvalidError, NotFoundError
+from tidemark._client.scan import Source, fetch, select
+from tidemark._client.warnings import warn
+from tidemark._engine.plainviews import PlainViews, views_of, with_sources
+from tidemark._engine.result import Rows
+from tidemark._engine.scan.queries import select_rows
+from tidemark._engine.syntax.parser import tokenize
+from tidemark._engine.tables import full_name
+from tidemark._engine.types import cut_nanoseconds, readable
+from tidemark._server.postgres.session import CORRECTS_CALLS, IS_STRICT
+
 from .inherit import former_columns
 from .plain import current_views
 from .plan import Planner, Program, review

@@ -21,25 +21,26 @@ from itertools import product
 import duckdb
 import pyarrow as pa
 
-from ..._connection import Description, Document
-from ..._errors import InvalidError
-from ..._node import Node, walk
-from ..._pushdown import quote_name
-from ..._sqlhidden import unnamed
-from ..._sqlnames import in_duckdb_terms
-from ..._sqltypes import readable_schema
-from ..._sqlview import with_quoted_at
-from ..._statement import Statement, split
-from ..._syntax import parse
-from ..._tree import Tree
-from ..postgres.catalog import Catalog
-from ..postgres.numbers import INTEGERS
-from ..postgres.objects import Objects
-from ..postgres.parameters import Parameters
-from ..postgres.rewrite import rewrite
-from ..postgres.session import CORRECTS_CALLS, IS_STRICT, SETTING
-from ..postgres.session import Session as Rewriting
-from ..postgres.tokens import respelled
+from tidemark._client.connection import Description, Document
+from tidemark._client.errors import InvalidError
+from tidemark._client.quoting import quote_name
+from tidemark._engine.checks.hidden import unnamed
+from tidemark._engine.names import in_duckdb_terms
+from tidemark._engine.syntax.node import Node, walk
+from tidemark._engine.syntax.parser import parse
+from tidemark._engine.syntax.statement import Statement, split
+from tidemark._engine.syntax.tree import Tree
+from tidemark._engine.types import readable_schema
+from tidemark._engine.write.view import with_quoted_at
+from tidemark._server.postgres.catalog import Catalog
+from tidemark._server.postgres.numbers import INTEGERS
+from tidemark._server.postgres.objects import Objects
+from tidemark._server.postgres.parameters import Parameters
+from tidemark._server.postgres.rewrite import rewrite
+from tidemark._server.postgres.session import CORRECTS_CALLS, IS_STRICT, SETTING
+from tidemark._server.postgres.session import Session as Rewriting
+from tidemark._server.postgres.tokens import respelled
+
 from .sql import Session
 
 Sources = Mapping[str, Description]

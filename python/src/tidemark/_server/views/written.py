@@ -3,12 +3,13 @@
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
-from ..._connection import Description, Document
-from ..._plainviews import PlainViews, named_views, resolved, with_sources
-from ..._sqlnames import in_duckdb_terms
-from ..._sqlview import with_quoted_at
-from ..._statement import Statement
-from ..._syntax import parse
+from tidemark._client.connection import Description, Document
+from tidemark._engine.names import in_duckdb_terms
+from tidemark._engine.plainviews import PlainViews, named_views, resolved, with_sources
+from tidemark._engine.syntax.parser import parse
+from tidemark._engine.syntax.statement import Statement
+from tidemark._engine.write.view import with_quoted_at
+
 from .plain import current_views
 from .translation import DIFFERS, Translation, split_settings, translator
 

@@ -10,17 +10,18 @@ from typing import Any
 
 import duckdb
 
-from ..._connection import Document
-from ..._errors import InvalidError
-from ..._pushdown import quote_name
-from ..._scan import Source
-from ..._sql import Engine
-from ..._sqlclauses import changed_table, clauses_of
-from ..._sqltables import Tables, plain_names
-from ..._sqltarget import CREATE, INSERT, target_of
-from ..._statement import split
-from ..postgres.dialect import is_catalog_table
-from ..postgres.objects import SCHEMA
+from tidemark._client.connection import Document
+from tidemark._client.errors import InvalidError
+from tidemark._client.quoting import quote_name
+from tidemark._client.scan import Source
+from tidemark._engine.engine import Engine
+from tidemark._engine.syntax.clauses import changed_table, clauses_of
+from tidemark._engine.syntax.statement import split
+from tidemark._engine.syntax.target import CREATE, INSERT, target_of
+from tidemark._engine.tables import Tables, plain_names
+from tidemark._server.postgres.dialect import is_catalog_table
+from tidemark._server.postgres.objects import SCHEMA
+
 from .kept import KeptTables
 
 # Those that a statement may change. They affect only its own result.

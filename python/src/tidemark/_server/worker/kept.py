@@ -6,12 +6,12 @@ from dataclasses import replace
 import duckdb
 import pyarrow as pa
 
-from ..._connection import Document
-from ..._errors import Error
-from ..._pushdown import quote_name
-from ..._scan import Scan, Source
-from ..._sqlnames import INTERNAL
-from ..._sqltypes import _has, cut_nanoseconds, readable, select_list
+from tidemark._client.connection import Document
+from tidemark._client.errors import Error
+from tidemark._client.quoting import quote_name
+from tidemark._client.scan import Scan, Source
+from tidemark._engine.names import INTERNAL
+from tidemark._engine.types import _has, cut_nanoseconds, readable, select_list
 
 MAX_ROWS = 1 << 15
 _MAX_ARROW_BYTES = 4 << 20

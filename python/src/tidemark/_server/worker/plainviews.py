@@ -4,17 +4,17 @@ from typing import Any
 
 import pyarrow as pa
 
-from ..._connection import Document
-from ..._errors import InvalidError
-from ..._plainviews import PlainView, with_sources
-from ..._sql import Engine
-from ..._sqlfilter import Run
-from ..._sqlnames import INTERNAL
-from ..._sqlresult import Rows, rows_of
-from ..._sqltables import full_name
-from ..._sqltarget import CREATE_PLAIN_VIEW, Target, resolve, target_of
-from ..._sqlview import with_column_names, with_quoted_at
-from ..._statement import Statement
+from tidemark._client.connection import Document
+from tidemark._client.errors import InvalidError
+from tidemark._engine.engine import Engine
+from tidemark._engine.names import INTERNAL
+from tidemark._engine.plainviews import PlainView, with_sources
+from tidemark._engine.result import Rows, rows_of
+from tidemark._engine.syntax.statement import Statement
+from tidemark._engine.syntax.target import CREATE_PLAIN_VIEW, Target, resolve, target_of
+from tidemark._engine.tables import full_name
+from tidemark._engine.write.filter import Run
+from tidemark._engine.write.view import with_column_names, with_quoted_at
 
 POSTGRES_TYPE = "tidemark:postgres"
 """Is the key of a field's metadata that package pgtypes reads."""
@@ -54,7 +54,7 @@ class PlainViewWrite:
         return request | definition, (schema, iter(()))
 
     def _define(self, name: str, run: Run) -> tuple[Document, pa.Schema]:
-        from ..views import plain  # most workers never need it
+        from tidemark._server.views import plain  # most workers never need it
 
         engine, target = self._engine, self._target
         query = with_column_names(target.rest, target.path[-1], target.columns).strip()

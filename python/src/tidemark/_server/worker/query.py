@@ -8,19 +8,20 @@ from typing import Any
 import duckdb
 import pyarrow as pa
 
-from ..._connection import Document
-from ..._errors import InvalidError, NotFoundError
-from ..._pushdown import quote_text
-from ..._sql import Engine, _views, changed_by
-from ..._sqlchange import Change
-from ..._sqlclauses import changed_table
-from ..._sqlhidden import unnamed
-from ..._sqlnames import in_duckdb_terms, may_name_a_catalog
-from ..._sqlresult import Rows, check_types, rows_of, without_dictionaries
-from ..._sqltypes import readable
-from ..._sqlwrite import Write
-from ..._statement import Statement, split
-from ..._tree import scalar_type_name
+from tidemark._client.connection import Document
+from tidemark._client.errors import InvalidError, NotFoundError
+from tidemark._client.quoting import quote_text
+from tidemark._engine.checks.hidden import unnamed
+from tidemark._engine.engine import Engine, _views, changed_by
+from tidemark._engine.names import in_duckdb_terms, may_name_a_catalog
+from tidemark._engine.result import Rows, check_types, rows_of, without_dictionaries
+from tidemark._engine.syntax.clauses import changed_table
+from tidemark._engine.syntax.statement import Statement, split
+from tidemark._engine.syntax.tree import scalar_type_name
+from tidemark._engine.types import readable
+from tidemark._engine.write.change import Change
+from tidemark._engine.write.insert import Write
+
 from .plainviews import PlainViewWrite
 
 _CHANGES = {"insert", "update", "delete", "merge", "truncate", "create", "alter", "drop"}

@@ -2,9 +2,9 @@
 
 import re
 
-from ..._node import Node
-from ..._statement import Statement
-from ..views.check import _CLOCK_COLUMNS, functions
+from tidemark._engine.syntax.node import Node
+from tidemark._engine.syntax.statement import Statement
+from tidemark._server.views.check import _CLOCK_COLUMNS, functions
 
 # A reservoir is a sample, and a time without a date gets the offset that its zone has today. A string can name either, as in list_aggregate.
 _UNSTABLE_WORDS = re.compile(r"reservoir|timetz|\btime[\s()\d]+with\b")

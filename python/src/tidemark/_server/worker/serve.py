@@ -18,19 +18,20 @@ import duckdb
 import pyarrow as pa
 from pyarrow import flight
 
-from ... import _errors
-from ..._connection import Connection, Description, encode
-from ..._database import Database
-from ..._lake import Lakes
-from ..._plainviews import PlainViews
-from ..._sql import Engine
-from ..._sqltables import Tables
-from ..._statement import Statement
-from ..._syntax import serialize_both
-from ..._warnings import ResultWarning
-from ..postgres.dialect import needs_objects
-from ..postgres.known import KnownTables
-from ..postgres.query import PostgresQuery
+from tidemark._client import errors
+from tidemark._client.connection import Connection, Description, encode
+from tidemark._client.database import Database
+from tidemark._client.warnings import ResultWarning
+from tidemark._engine.engine import Engine
+from tidemark._engine.lake.lakes import Lakes
+from tidemark._engine.plainviews import PlainViews
+from tidemark._engine.syntax.parser import serialize_both
+from tidemark._engine.syntax.statement import Statement
+from tidemark._engine.tables import Tables
+from tidemark._server.postgres.dialect import needs_objects
+from tidemark._server.postgres.known import KnownTables
+from tidemark._server.postgres.query import PostgresQuery
+
 from .engines import Engines, WorkerEngine, plain_tables, query_of_write
 from .kept import MAX_ROWS
 from .query import Query
@@ -43,7 +44,7 @@ _KEPT_SHARE = 32  # the part of a worker's memory that copies of tables may take
 _OLDEST = ((duckdb, (1, 5)), (pa, (21, 0)))
 
 # DuckDB keeps only the text of an exception that is raised while it scans a table.
-_WRAPPED = re.compile(rf"\b({'|'.join(kind.__name__ for kind in _errors.Error.__subclasses__())}): (.+)")
+_WRAPPED = re.compile(rf"\b({'|'.join(kind.__name__ for kind in errors.Error.__subclasses__())}): (.+)")
 
 
 class _NodeConnection(Connection):
@@ -217,7 +218,7 @@ class Worker:
             engine = self._new_engine(threads="1")
             engine.lock(is_shared=False)
         try:
-            from ..views.task import answer  # most workers never need it
+            from tidemark._server.views.task import answer  # most workers never need it
 
             document, rows = answer(engine._cursor(), self._database, task)
             self._send(b"W", encode(document))
@@ -257,7 +258,7 @@ def _decoded(stream: str | None) -> pa.Table | None:
 
 
 def _current_views(views: PlainViews, describe: Callable[[str], Description]) -> PlainViews:
-    from ..views.plain import current_views  # most workers never need it
+    from tidemark._server.views.plain import current_views  # most workers never need it
 
     return current_views(views, describe)
 
@@ -272,7 +273,7 @@ def _read_requests(requests: queue.SimpleQueue[bytes]) -> None:
 def _described(error: Exception) -> dict[str, str]:
     """Returns the name of the package's exception that stands for an error, and its message."""
     text = str(error)
-    if isinstance(error, _errors.Error):
+    if isinstance(error, errors.Error):
         return {"kind": type(error).__name__, "message": text}
     if isinstance(error, MemoryError) or "Out of Memory Error" in text[:100]:
         return {"kind": "MemoryError", "message": ""}

@@ -1,0 +1,1 @@
+"""Gives DuckDB the Parquet files of a table's lake."""

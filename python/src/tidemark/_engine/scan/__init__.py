@@ -1,0 +1,1 @@
+"""Gives DuckDB the rows of a table over Flight."""
