@@ -52,6 +52,26 @@ func testVectorWriter(t *testing.T, s *suite) {
 	require.Equal(t, want.String(), s.all(f))
 }
 
+func testSyncedOpener(t *testing.T, s *suite) {
+	opener, ok := s.FS.(vfs.SyncedOpener)
+	if !ok {
+		return
+	}
+	plain := s.open("f", vfs.Create)
+	f, sector, err := opener.OpenSynced(s.path("f"))
+	if err != nil {
+		require.ErrorIs(t, err, errors.ErrUnsupported)
+		return
+	}
+	want := strings.Repeat("x", sector)
+	buffer := vfs.AlignedBuffer(sector)
+	copy(buffer, want)
+	_, err = f.WriteAt(buffer, int64(sector))
+	require.NoError(t, err)
+	require.Equal(t, string(make([]byte, sector))+want, s.all(plain))
+	require.NoError(t, f.Close())
+}
+
 func testPreallocator(t *testing.T, s *suite) {
 	f := s.open("f", vfs.Create)
 	p, ok := f.(vfs.Preallocator)

@@ -47,6 +47,7 @@ func Run(t *testing.T, newFS NewFS) {
 		{"remove all while others do", testRemoveAllConcurrently},
 		{"names made and removed concurrently", testConcurrentNames},
 		{"vectored writes", testVectorWriter},
+		{"direct writes that are synced", testSyncedOpener},
 		{"block reservation", testPreallocator},
 		{"write-back", testWriteBacker},
 		{"sending to a socket", testSocketSender},
