@@ -215,7 +215,7 @@ func (m *metadata) upgrade(ctx context.Context) error {
 	defer cancel()
 	err := m.member.AwaitLevel(ctx, meta.OldestLevel, oldProcessWait)
 	if _, isBehind := errors.AsType[*meta.LevelError](err); isBehind {
-		return fmt.Errorf("%w: a process with a Tidemark release before 0.9.0 has the store open; stop it, or upgrade it to 0.10.0 first", ErrInUse)
+		return fmt.Errorf("%w: a process with a Tidemark release before 0.11.0 has the store open; stop it, or upgrade it to 0.11.0 first", ErrInUse)
 	}
 	if err == nil {
 		err = m.member.Upgrade(ctx)

@@ -153,7 +153,7 @@ spec:
             matchLabels: {app: tidemark}
       containers:
         - name: tidemark
-          image: "tidemark:0.11.0"
+          image: "tidemark:0.12.0"
           args: [serve]
           # Settings are not in args, so that the commands of `kubectl exec` have them too.
           env:

@@ -346,10 +346,10 @@ func TestML1_WhatANewerVersionWroteIsNamedAsSuch(t *testing.T) {
 		{"command that this build does not have", entry, 38, 1, VersionError{What: "command type", Got: 1, Known: 120}},
 		{"snapshot", snapshot, 4, 6, VersionError{What: "snapshot version", Got: 6, Known: 5}},
 		{"users", snapshot, 61 + 8*11, 4, VersionError{What: "number of users in the snapshot", Got: 4}},
-		{"level of an entry", raise, 39, 12, VersionError{What: "level of the metadata", Got: 12, Known: 11}},
-		{"level of a snapshot", leveled, len(leveled) - 4 - 8 - 4, 12, VersionError{What: "level of the metadata", Got: 12, Known: 11}},
-		{"level of a snapshot with tables", tabled, len(tabled) - 4 - 28 - 8 - 4, 12,
-			VersionError{What: "level of the metadata", Got: 12, Known: 11}},
+		{"level of an entry", raise, 39, 13, VersionError{What: "level of the metadata", Got: 13, Known: 12}},
+		{"level of a snapshot", leveled, len(leveled) - 4 - 8 - 4, 13, VersionError{What: "level of the metadata", Got: 13, Known: 12}},
+		{"level of a snapshot with tables", tabled, len(tabled) - 4 - 28 - 8 - 4, 13,
+			VersionError{What: "level of the metadata", Got: 13, Known: 12}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			b := append([]byte{}, c.b...)

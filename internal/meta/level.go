@@ -53,15 +53,18 @@ const (
 	// LevelRelease0110 admits the formats and statements of release 0.11.0. It is raised like LevelRecovery.
 	LevelRelease0110 Level = 11
 
+	// LevelRelease0120 admits the formats of release 0.12.0, which docs/reference/formats.md lists. It is raised like LevelRecovery.
+	LevelRelease0120 Level = 12
+
 	// supportedLevel is the highest that this build understands. A log that is above it is refused.
-	supportedLevel = LevelRelease0110
+	supportedLevel = LevelRelease0120
 
 	// OldestLevel is the lowest at which this build serves: that of the previous release. Nodes and the library raise a log to it
 	// when they start, so no code outside this package tests for it or a lower one. Old entries still apply at their own levels.
-	OldestLevel = LevelRelease090
+	OldestLevel = LevelRelease0110
 
 	// NewestLevel is the highest that a node outside a cluster uses.
-	NewestLevel = LevelRelease0110
+	NewestLevel = LevelRelease0120
 )
 
 // NodeLevel is what a node announced about itself.

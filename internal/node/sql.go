@@ -97,7 +97,7 @@ func (n *tableStage) forwardSQL(forOtherMachines bool) sqlpool.ForwardFunc {
 }
 
 func (n *jobStage) abilities() placement.Abilities {
-	return placement.Abilities{SQL: n.sqlWorkers != nil && n.sqlWorkers.IsAvailable(), RemoteSQL: n.config.SQL.Remote, Loads: true}
+	return placement.Abilities{SQL: n.sqlWorkers != nil && n.sqlWorkers.IsAvailable(), RemoteSQL: n.config.SQL.Remote}
 }
 
 // newSQLWorkers returns nil if they are off.

@@ -62,7 +62,7 @@ func TestAnUpgradeMendsOrNamesTheFaultsOfRelease090(t *testing.T) {
 	u.must(first.Stop(u.ctx))
 	first.UseBinary(program)
 	require.Error(t, first.Start(u.ctx), "the other nodes still run 0.9.0")
-	require.Contains(t, first.Output(), "upgrade every node to 0.10.0 first, or stop all nodes")
+	require.Contains(t, first.Output(), "upgrade every node to 0.11.0 first, or stop all nodes")
 
 	u.must(u.faulty.Stop(u.ctx))
 	u.must(w.Nodes[2].Kill())

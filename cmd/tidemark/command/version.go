@@ -14,7 +14,7 @@ import (
 )
 
 // version is the newest release in CHANGELOG.md, unless the linker (-X) sets another, or `go install` fetched a tag.
-var version = "0.11.0"
+var version = "0.12.0"
 
 // buildCommit is the revision that the binary was built from.
 var buildCommit = "unknown"

@@ -1,7 +1,7 @@
 # Objects are named after the release, written NAME below.
 
 # Build it from the Dockerfile, and push it to a registry that the cluster can read.
-image: tidemark:0.11.0
+image: tidemark:0.12.0
 imagePullSecrets: []
 
 replicas: 3

@@ -14,8 +14,6 @@ type Abilities struct {
 	SQL bool `json:"sql,omitempty"`
 	// RemoteSQL says that they may run statements from other machines.
 	RemoteSQL bool `json:"remote_sql,omitempty"`
-	// Loads is set from release 0.10.0 on. A node of that release makes INSERT and COPY all or nothing only if every node reports it.
-	Loads bool `json:"loads,omitempty"`
 }
 
 // AbilityReport is what a process stores about itself. It names the process, and does not count for a later one.
@@ -37,22 +35,11 @@ func (r AbilityReport) Commands(view *meta.State, node int32) []meta.Command {
 	return []meta.Command{meta.PutKv{Key: abilitiesKey(node), Value: value}}
 }
 
-func lastReport(view *meta.State, node int32) (r AbilityReport, exists bool) {
-	stored, _ := view.Get(abilitiesKey(node))
-	err := json.Unmarshal(stored.Value, &r)
-	return r, err == nil
-}
-
-// LastAbilities returns what a node has reported last, whichever of its processes that was.
-func LastAbilities(view *meta.State, node int32) Abilities {
-	r, _ := lastReport(view, node)
-	return r.Abilities
-}
-
 // AbilitiesOf returns what a broker's process has reported, if it has.
 func AbilitiesOf(view *meta.State, b meta.Broker) (_ Abilities, isReported bool) {
-	r, exists := lastReport(view, b.ID)
-	if !exists {
+	var r AbilityReport
+	stored, _ := view.Get(abilitiesKey(b.ID))
+	if err := json.Unmarshal(stored.Value, &r); err != nil {
 		return Abilities{}, false
 	}
 	node, _ := view.Node(b.ID)

@@ -68,13 +68,14 @@ func passUnknownEpochs(state *meta.State, now time.Time) (*meta.State, error) {
 	return storecatalog.Apply(state, commands...)
 }
 
-// suspendDeletion keeps the settings of a state from deleting records until somebody has confirmed them.
+// suspendDeletion keeps the settings of a state from deleting records until somebody has confirmed them. The level keeps out
+// the releases that would ignore the suspension.
 func suspendDeletion(state *meta.State) (*meta.State, error) {
 	suspend, err := topicview.SuspendDeletion(state)
 	if err != nil {
 		return nil, err
 	}
-	return storecatalog.Apply(state.WithLevel(topicview.SuspensionLevel), suspend)
+	return storecatalog.Apply(state.WithLevel(meta.OldestLevel), suspend)
 }
 
 // hasAllSettings reports whether a state certainly has every setting that was acknowledged. Even the whole catalog shows that only for the

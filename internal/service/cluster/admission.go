@@ -58,7 +58,7 @@ func Prepare(ctx context.Context, o Options) (*Member, error) {
 	if err := admitStore(ctx, o); err != nil {
 		return nil, err
 	}
-	if err := excludeOldReleases(ctx, o.Meta, o.Member, o.levelWait()); err != nil {
+	if err := excludeOldReleases(ctx, o.Member, o.levelWait()); err != nil {
 		return nil, err
 	}
 	if err := o.Member.AwaitLevel(ctx, meta.LevelCluster, o.levelWait()); err != nil {

@@ -2,9 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -56,14 +53,6 @@ func (m *Member) checkRegression(ctx context.Context) error {
 // suspendDeletion keeps settings that may be outdated from deleting records. It is in force on return, since logs and tables open
 // before the node next follows the metadata.
 func (m *Member) suspendDeletion(ctx context.Context) error {
-	err := m.o.Member.AwaitLevel(ctx, topicview.SuspensionLevel, m.o.levelWait())
-	if refusal, isRefused := errors.AsType[*meta.LevelError](err); isRefused {
-		return fmt.Errorf("the metadata is older than the data directory, so deletion must be suspended, but %s: "+
-			"stop all nodes, and start them with this release", strings.Join(runningVersions(refusal), ", "))
-	}
-	if err != nil {
-		return err
-	}
 	for !topicview.SuspendsDeletion(m.o.Meta.View()) {
 		suspend, err := topicview.SuspendDeletion(m.o.Meta.View())
 		if err != nil {

@@ -31,7 +31,7 @@ from ._client.warnings import ResultWarning
 if TYPE_CHECKING:
     from ._client.table import Table
 
-__version__ = "0.11.0"
+__version__ = "0.12.0"
 
 __all__ = [
     "AbortedError",

@@ -131,9 +131,6 @@ func (c *Catalog) PlanNodeConfigs(view *meta.State, change backend.SetNodeConfig
 	if layer.Version != change.Version {
 		return next, store, backend.ErrConfigChanged
 	}
-	if err := checkSuspension(view, change.Settings); err != nil {
-		return next, store, err
-	}
 	layer.Settings = change.Settings
 	if next.InForce, err = defaultsInForce(next); err != nil {
 		return next, store, err

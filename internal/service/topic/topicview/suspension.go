@@ -5,7 +5,6 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
@@ -14,22 +13,8 @@ import (
 const SuspensionNotice = "deletion is suspended, as it is after a restore whose settings may be outdated: check the retention and cleanup " +
 	"policy of each topic and table, then run 'tidemark cluster alter --unset " + backend.DeletionSuspended + "'"
 
-// SuspensionLevel is the level of the metadata that a suspension needs. Below it, a node that ignores the setting may run.
-const SuspensionLevel = meta.LevelRelease0110
-
-// checkSuspension refuses settings of nodes with a suspension that not every node would follow.
-func checkSuspension(view *meta.State, settings map[string]string) error {
-	value := settings[backend.DeletionSuspended]
-	if !isTrue(value) || view.Level() >= SuspensionLevel {
-		return nil
-	}
-	return &topicconfig.InvalidError{Violations: []error{&topicconfig.ValueError{
-		Name: backend.DeletionSuspended, Value: value, Reason: "it needs every node of the cluster to run release 0.11.0 or later",
-	}}}
-}
-
 // SuspendDeletion returns the command that sets [backend.DeletionSuspended] for all nodes. It changes nothing if their settings have
-// changed since the view. The caller raises the metadata to [SuspensionLevel] first.
+// changed since the view.
 func SuspendDeletion(view *meta.State) (meta.CasKv, error) {
 	all, err := readNodeSettings(view, allNodesKey)
 	if err != nil {
