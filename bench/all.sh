@@ -45,15 +45,15 @@ run_distant() { program ./bench/distant -run '(5,000/s|unthrottled|franz-go, 5,0
 run_fluss() { peer_bench 'Fluss/^(fluss|synced|tidemark)$'; }
 run_large() { peer_bench Fluss/large; }
 run_keys() { peer_bench 'Keys/^(tenth|all|3million)$'; }
-run_planes() { python_bench venv planes_bench.py 10 3; }
-run_ingest() { python_bench venv ingest_bench.py 1000000 10 throughput,latency; }
-run_capture() { python_bench venv-lake capture_bench.py rates latency; }
-run_views() { python_bench venv view_bench.py view flink; }
+run_planes() { python_bench venv bench/planes.py 10 3; }
+run_ingest() { python_bench venv bench/ingest.py 1000000 10 throughput,latency; }
+run_capture() { python_bench venv-lake bench/capture.py rates latency; }
+run_views() { python_bench venv bench/view.py view flink; }
 run_sql() { peer_bench PostgresListener; }
-run_load() { python_bench venv postgres_load_bench.py 500000 3; }
-run_statements() { python_bench venv postgres_statements_bench.py 300 3; }
-run_dashboard() { python_bench venv small_bench.py dashboard; }
-run_tpch() { python_bench venv small_bench.py tpch; }
+run_load() { python_bench venv bench/postgres_load.py 500000 3; }
+run_statements() { python_bench venv bench/postgres_statements.py 300 3; }
+run_dashboard() { python_bench venv bench/small.py dashboard; }
+run_tpch() { python_bench venv bench/small.py tpch; }
 run_coldreads() { program ./bench/coldreads; }
 run_restore() { package_bench ./internal/engine/kvtablet Failover 5x -timeout 1h | as_figures; }
 run_network() { program ./bench/cluster -etcd network -rounds 2 -pause 250ms; }
@@ -82,24 +82,24 @@ run_tables() {
 run_widekeys() { peer_bench Keys/wide; }
 run_appends() { peer_bench Appends; }
 run_partitions() { integration_bench 'Partitioned|SmallWrites' 1x; }
-run_aged() { python_bench venv aged_bench.py && package_bench ./tablet ShortPrograms 1x; }
+run_aged() { python_bench venv bench/aged.py && package_bench ./tablet ShortPrograms 1x; }
 run_flights() { (cd interop && TPCH_SCALE=0.1 package_bench ./flights 'IntoPyarrow|Memory|SQL' 1x); }
 run_sorted() { (cd interop && package_bench ./lake SortedLake 1x); }
 run_oldpartitions() { (cd interop && package_bench ./lake OldPartitions 1x -timeout 1h); }
 run_puts() { package_bench ./objstore/dir LargeObjects 50x; }
-run_bulk() { python_bench venv bulk_bench.py; }
+run_bulk() { python_bench venv bench/bulk.py; }
 run_disk() { package_bench ./internal/engine/partition BesideTheDisk 8x; }
-run_calls() { python_bench venv calls_bench.py 2000000 5; }
-run_scale() { python_bench venv-lake scale_bench.py; }
-run_small() { python_bench venv small_bench.py query tables tpch; }
+run_calls() { python_bench venv bench/calls.py 2000000 5; }
+run_scale() { python_bench venv-lake bench/scale.py; }
+run_small() { python_bench venv bench/small.py query tables tpch; }
 run_rebuild() { (cd interop && package_bench ./flights Rebuild 1x -timeout 1h); }
 run_lake() {
 	package_bench ./internal/engine/lake/laketable . 1x
 	integration_bench AppendsDuringLakeRounds 1x
 	(cd interop && package_bench ./lake Load 15x)
 }
-run_refresh() { python_bench venv view_bench.py history postgres; }
-run_idleviews() { python_bench venv view_bench.py idle; }
+run_refresh() { python_bench venv bench/view.py history postgres; }
+run_idleviews() { python_bench venv bench/view.py idle; }
 run_console() { (cd interop && package_bench ./page Console 1x); }
 run_http() { (cd interop && package_bench ./page HTTP 3s); }
 run_manykeyed() {

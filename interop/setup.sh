@@ -202,8 +202,8 @@ peer_jdbc() { install_jar flight-jdbc org.apache.arrow:flight-sql-jdbc-driver:19
 peer_postgres() {
 	install_jar pgjdbc org.postgresql:postgresql:42.7.15
 	install_node node-pg postgres/package.json
-	install_python venv-pgcli requirements-pgcli.txt
-	install_python venv-postgres-tools requirements-postgres-tools.txt
+	install_python venv-pgcli requirements/pgcli.txt
+	install_python venv-postgres-tools requirements/postgres-tools.txt
 	install_conda psql-oldest postgresql=10.6
 	install_conda psql-newest postgresql=18
 	compgen -G '/usr/lib/*/odbc/psqlodbcw.so' >/dev/null || install_debian odbc-postgresql
@@ -211,28 +211,28 @@ peer_postgres() {
 }
 
 peer_loaders() {
-	install_python venv-loaders requirements-loaders.txt
+	install_python venv-loaders requirements/loaders.txt
 	install_conda psql-newest postgresql=18
 }
 
 peer_frameworks() {
-	install_python venv-loaders requirements-loaders.txt
-	install_python venv-sqlmesh requirements-sqlmesh.txt
-	install_python venv-meltano requirements-meltano.txt
+	install_python venv-loaders requirements/loaders.txt
+	install_python venv-sqlmesh requirements/sqlmesh.txt
+	install_python venv-meltano requirements/meltano.txt
 }
 
 peer_spin() { command -v spin >/dev/null || install_debian spin; }
 
 peer_dbt() {
-	install_on_older_python venv-dbt requirements-dbt.txt
-	install_python venv-dbt-newest requirements-dbt-newest.txt --no-deps
+	install_on_older_python venv-dbt requirements/dbt.txt
+	install_python venv-dbt-newest requirements/dbt-newest.txt --no-deps
 }
 
-peer_older() { install_on_older_python venv-older requirements-older.txt; }
+peer_older() { install_on_older_python venv-older requirements/older.txt; }
 
-peer_superset() { install_on_older_python venv-superset requirements-superset.txt; }
+peer_superset() { install_on_older_python venv-superset requirements/superset.txt; }
 
-peer_schemathesis() { install_python venv-schemathesis requirements-schemathesis.txt; }
+peer_schemathesis() { install_python venv-schemathesis requirements/schemathesis.txt; }
 
 # Neither Debian nor conda-forge has the OpenTelemetry Collector, so it is built with only the components that the tests use.
 peer_collector() {
@@ -251,8 +251,8 @@ peer_httpbench() {
 }
 
 peer_duckdb() {
-	install_python venv-duckdb-oldest requirements-duckdb-oldest.txt
-	install_on_older_python venv-tpcds requirements-tpcds.txt
+	install_python venv-duckdb-oldest requirements/duckdb-oldest.txt
+	install_on_older_python venv-tpcds requirements/tpcds.txt
 }
 
 # install_conda DIRECTORY PACKAGE=VERSION...
@@ -322,18 +322,18 @@ peer_capture() {
 	install_conda postgresql-oldest postgresql=15
 	install_conda postgresql-newest postgresql=18 pgvector postgis
 	install_conda postgresql postgresql=17.10
-	install_python venv-applications requirements-applications.txt
+	install_python venv-applications requirements/applications.txt
 }
 
 peer_admintools() {
-	install_python venv-kafkatop requirements-kafkatop.txt
+	install_python venv-kafkatop requirements/kafkatop.txt
 	install_conda esque python=3.10 pip # it runs on no later one
 	persistently "$cache/esque/bin/pip" install --disable-pip-version-check --quiet esque==0.6.0
 }
 
 peer_spark() {
 	install_conda java-spark openjdk=21 # Spark 4.1 runs on no later one
-	install_python venv-spark requirements-spark.txt
+	install_python venv-spark requirements/spark.txt
 	install_jar iceberg-spark org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0
 }
 
@@ -385,9 +385,9 @@ done
 install_kafka
 archive_kafka_classes
 install_java_clients
-install_python venv requirements.txt
-install_python venv-lake requirements-lake.txt
-install_node kafkajs package.json
+install_python venv requirements/main.txt
+install_python venv-lake requirements/lake.txt
+install_node kafkajs kafka/package.json
 install_node kafkajs-older older/package.json
 install_node http http/package.json
 install_node browser browser/package.json

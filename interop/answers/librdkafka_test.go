@@ -66,14 +66,14 @@ func hereOrInKafka(tidemark, kafka string) string {
 	return kafka
 }
 
-// directedProducer is a process of confluent_directed.py.
+// directedProducer is a process of kafka/confluent_directed.py.
 type directedProducer struct {
 	commands io.Writer
 	lines    chan string
 }
 
 func startDirectedProducer(t *testing.T, addrs []string, topic string, settings ...string) *directedProducer {
-	command := harness.Install.Python("confluent_directed.py", append([]string{strings.Join(addrs, ","), topic}, settings...)...)
+	command := harness.Install.Python("kafka/confluent_directed.py", append([]string{strings.Join(addrs, ","), topic}, settings...)...)
 	var log bytes.Buffer
 	command.Stderr = &log
 	in, err := command.StdinPipe()

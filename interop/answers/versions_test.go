@@ -163,7 +163,7 @@ func readBySchemas(t *testing.T, ctx context.Context, all []spoken) []string {
 	for _, one := range all {
 		fmt.Fprintf(&frames, "%s %s\n", hex.EncodeToString(one.request), hex.EncodeToString(one.response))
 	}
-	command := harness.Install.JavaProgram("Schemas.java")
+	command := harness.Install.JavaProgram("kafka/Schemas.java")
 	command.Stdin = &frames
 	out, errs, err := harness.Bounded(t, command, 3*time.Minute)
 	require.NoError(t, err, "%.6000s", errs)

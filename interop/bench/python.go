@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"os/exec"
 
 	"github.com/tidemark-io/tidemark/interop/bench/driver"
 )
@@ -14,7 +13,7 @@ func pythonMain(ctx context.Context, args []string) error {
 		return errors.New("usage: bench python venv|venv-lake SCRIPT [ARGUMENT...]")
 	}
 	return driver.With(func(e driver.Env) error {
-		script := exec.Command(e.Install.Path(args[0], "bin", "python"), append([]string{e.Install.Peer(args[1])}, args[2:]...)...)
+		script := e.Install.PythonIn(args[0], args[1], args[2:]...)
 		return driver.RunPython(ctx, e.Install, e.Binary, script)
 	})
 }

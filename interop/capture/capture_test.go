@@ -51,25 +51,25 @@ func run(t testing.TB, c *exec.Cmd) string {
 // The checks of each change run this one scene.
 func TestATableIsCopiedAndThenFollowsItsSource(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "capture_scenes.py", "Rows.test_large_values_survive_updates_of_their_neighbours_and_keys"))
+	run(t, python("", "capture/scenes.py", "Rows.test_large_values_survive_updates_of_their_neighbours_and_keys"))
 }
 
 func TestThePostgreSQLListenerSendsWhatARealPostgreSQLSends(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "postgres_beside.py"))
+	run(t, python("", "postgres/beside.py"))
 }
 
 func TestInsertAndCopyStoreWhatARealPostgreSQLStores(t *testing.T) {
 	t.Parallel()
-	c := install.Python("postgres_writes.py") // which has SQLAlchemy and psycopg2
+	c := install.Python("postgres/writes.py") // which has SQLAlchemy and psycopg2
 	c.Env = python("", "").Env
 	run(t, c)
 }
 
 func TestUpdateDeleteAndMergeChangeWhatARealPostgreSQLChanges(t *testing.T) {
 	t.Parallel()
-	older := python("", "postgres_changes.py")
-	newer := install.Python("postgres_changes.py")
+	older := python("", "postgres/changes.py")
+	newer := install.Python("postgres/changes.py")
 	newer.Env = older.Env
 	for name, c := range map[string]*exec.Cmd{"DuckDB 1": older, "DuckDB 2": newer} {
 		t.Run(name, func(t *testing.T) {
@@ -81,8 +81,8 @@ func TestUpdateDeleteAndMergeChangeWhatARealPostgreSQLChanges(t *testing.T) {
 
 func TestDeclaredTypesAndRulesHoldAsInARealPostgreSQLOrAreRefused(t *testing.T) {
 	t.Parallel()
-	older := python("", "postgres_declared.py")
-	newer := install.Python("postgres_declared.py")
+	older := python("", "postgres/declared.py")
+	newer := install.Python("postgres/declared.py")
 	newer.Env = older.Env
 	for name, c := range map[string]*exec.Cmd{"DuckDB 1": older, "DuckDB 2": newer} {
 		t.Run(name, func(t *testing.T) {
@@ -94,18 +94,18 @@ func TestDeclaredTypesAndRulesHoldAsInARealPostgreSQLOrAreRefused(t *testing.T) 
 
 func TestViewsLakesAndChangelogsFollowChangesAsInARealPostgreSQL(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "postgres_followers.py"))
+	run(t, python("", "postgres/followers.py"))
 }
 
 func TestSQLOfPostgreSQLsClientsMeansWhatItDoesInARealPostgreSQL(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "postgres_dialect.py"))
+	run(t, python("", "postgres/dialect.py"))
 }
 
 func TestEachFunctionOfARealPostgreSQLHasItsValueOrIsRefused(t *testing.T) {
 	t.Parallel()
-	older := python("", "postgres_functions.py")
-	newer := install.Python("postgres_functions.py")
+	older := python("", "postgres/functions.py")
+	newer := install.Python("postgres/functions.py")
 	newer.Env = older.Env
 	for name, c := range map[string]*exec.Cmd{"DuckDB 1": older, "DuckDB 2": newer} {
 		t.Run(name, func(t *testing.T) {
@@ -117,15 +117,15 @@ func TestEachFunctionOfARealPostgreSQLHasItsValueOrIsRefused(t *testing.T) {
 
 func TestGeneratedQueriesAnswerAsARealPostgreSQLDoesOrAreRefused(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "postgres_generated.py"))
+	run(t, python("", "postgres/generated.py"))
 }
 
 func TestQueriesThatAreCutIntoViewsAndTablesAnswerAsARealPostgreSQLDoesOrWarn(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "postgres_split.py"))
+	run(t, python("", "postgres/split.py"))
 }
 
 func TestSQLSeesWholeTransactionsOfTheSource(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "capture_transactions.py"))
+	run(t, python("", "capture/transactions.py"))
 }

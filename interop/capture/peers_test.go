@@ -30,7 +30,7 @@ func TestEverySceneOnTheNewestPostgreSQL(t *testing.T) { runEveryScene(t, newest
 
 // CAPTURE_ROUNDS sets the rounds of random writes and migrations.
 func runEveryScene(t *testing.T, postgres string) {
-	for _, script := range [][]string{{"capture_faults.py"}, {"capture_commands.py"}, {"capture_samples.py", "Samples"}} {
+	for _, script := range [][]string{{"capture/faults.py"}, {"capture/commands.py"}, {"capture/samples.py", "Samples"}} {
 		t.Run(script[0], func(t *testing.T) {
 			t.Parallel()
 			run(t, python(postgres, script[0], script[1:]...))
@@ -52,7 +52,7 @@ func runOnBoth(t *testing.T, class string) {
 	for _, postgres := range []string{oldest, newest} {
 		t.Run(postgres, func(t *testing.T) {
 			t.Parallel()
-			run(t, python(postgres, "capture_samples.py", class))
+			run(t, python(postgres, "capture/samples.py", class))
 		})
 	}
 }
@@ -62,7 +62,7 @@ func runScenes(t *testing.T, postgres string) {
 	for part := range parts {
 		t.Run(fmt.Sprint(part), func(t *testing.T) {
 			t.Parallel()
-			scenes := python(postgres, "capture_scenes.py")
+			scenes := python(postgres, "capture/scenes.py")
 			scenes.Env = append(scenes.Env, fmt.Sprintf("CAPTURE_PART=%d/%d", part, parts))
 			run(t, scenes)
 		})
@@ -85,7 +85,7 @@ func runRandom(t *testing.T, postgres, seed, rounds string) {
 	for _, n := range c.Nodes {
 		flights = append(flights, n.FlightAddr())
 	}
-	script := python(postgres, "capture_random.py", seed, rounds, strings.Join(flights, ","), "http://"+c.Nodes[0].HTTPAddr()+"/iceberg", files)
+	script := python(postgres, "capture/random.py", seed, rounds, strings.Join(flights, ","), "http://"+c.Nodes[0].HTTPAddr()+"/iceberg", files)
 	var stderr bytes.Buffer
 	script.Stderr = &stderr
 	answers, err := script.StdinPipe()

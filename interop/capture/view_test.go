@@ -6,20 +6,20 @@ import (
 
 func TestViewsSeeWholeTransactionsOfPgbench(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "view_scenes.py", "Pgbench"))
+	run(t, python("", "views/scenes.py", "Pgbench"))
 }
 
 func TestAViewStopsWhilePostgreSQLLacksItsTable(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "view_scenes.py", "Renamed"))
+	run(t, python("", "views/scenes.py", "Renamed"))
 }
 
 func TestViewsSurviveARecoveryFromTheStoreAndARepair(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "view_scenes.py", "Recovery", "Repair"))
+	run(t, python("", "views/scenes.py", "Recovery", "Repair"))
 }
 
 func TestViewsAnswerNexmark(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "view_nexmark.py"))
+	run(t, python("", "views/nexmark.py"))
 }

@@ -100,8 +100,8 @@ func TestEveryClientReadsACompactedTransactionalTopic(t *testing.T) {
 	readers := map[string]func(*testing.T, []job) map[string][]corpus.Record{
 		"franz-go": franzGo{}.read, "kafka-go": kafkaGoPeer{}.read, "kcat": kcatPeer{}.read, "console-consumer": consolePeer{}.read,
 		"sarama-2.8": saramaPeer{sarama.V2_8_0_0}.read, "sarama-4.1": saramaPeer{sarama.V4_1_0_0}.read,
-		"confluent-kafka": pythonPeer("confluent_peer.py").read, "kafka-python": pythonPeer("kafka_python_peer.py").read,
-		"aiokafka": pythonPeer("aiokafka_peer.py").read, "kafkajs": kafkaJS(harness.Install.Node).read,
+		"confluent-kafka": pythonPeer("kafka/confluent_peer.py").read, "kafka-python": pythonPeer("kafka/kafka_python_peer.py").read,
+		"aiokafka": pythonPeer("kafka/aiokafka_peer.py").read, "kafkajs": kafkaJS(harness.Install.Node).read,
 		"kafkajs-1": kafkaJS(harness.Install.OlderNode).read,
 	}
 	for name, c := range olderClients(t) {

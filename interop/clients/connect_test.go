@@ -40,7 +40,7 @@ func TestAConnectWorkerKeepsItsConnectorAndCountsExactlyThroughKills(t *testing.
 	rest, err := server.FreeAddr()
 	require.NoError(t, err)
 	dir := t.TempDir()
-	require.NoError(t, harness.Install.CompileJava("", "CountingSource.java", dir))
+	require.NoError(t, harness.Install.CompileJava("", "kafka/CountingSource.java", dir))
 	services, properties := filepath.Join(dir, "META-INF", "services"), filepath.Join(dir, "worker.properties")
 	require.NoError(t, os.MkdirAll(services, 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(services, "org.apache.kafka.connect.source.SourceConnector"), []byte("CountingSource\n"), 0o600))

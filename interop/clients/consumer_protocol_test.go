@@ -48,7 +48,7 @@ func TestJavaConsumersMigrateToTheConsumerProtocolAndBack(t *testing.T) {
 		setGroupTimes(t, harness.Server.Addr(), g.group, "100", "45000")
 	}
 	g.send(t)
-	out, errs, err := harness.Bounded(t, harness.Install.JavaProgram("ConsumerProtocol.java", harness.Server.Addr(), g.group), 3*time.Minute)
+	out, errs, err := harness.Bounded(t, harness.Install.JavaProgram("kafka/ConsumerProtocol.java", harness.Server.Addr(), g.group), 3*time.Minute)
 	require.NoError(t, err, "%s\n%.6000s", out, errs)
 	require.Regexp(t, `(?s)range +Stable +2.*migrating +migrating +3 +10 +10 +0 .*passed`, string(out))
 	g.requireAllCommitted(t)

@@ -25,16 +25,16 @@ var groupPeers = map[string]groupPeer{
 	"confluent-kafka":             confluentGroup("roundrobin"),
 	"confluent-kafka-cooperative": confluentGroup("cooperative-sticky"),
 	"kafka-python": processPeer(func(group, topic string) *exec.Cmd {
-		return harness.Install.Python("kafka_python_group.py", harness.Server.Addr(), group, topic)
+		return harness.Install.Python("kafka/kafka_python_group.py", harness.Server.Addr(), group, topic)
 	}),
 	"kafkajs": processPeer(func(group, topic string) *exec.Cmd {
-		return harness.Install.Node("kafkajs_peer.js", harness.Server.Addr(), "group", group, topic)
+		return harness.Install.Node("kafka/kafkajs_peer.js", harness.Server.Addr(), "group", group, topic)
 	}),
 	"kafkajs-1": processPeer(func(group, topic string) *exec.Cmd {
-		return harness.Install.OlderNode("kafkajs_peer.js", harness.Server.Addr(), "group", group, topic)
+		return harness.Install.OlderNode("kafka/kafkajs_peer.js", harness.Server.Addr(), "group", group, topic)
 	}),
 	"aiokafka": processPeer(func(group, topic string) *exec.Cmd {
-		return harness.Install.Python("aiokafka_group.py", harness.Server.Addr(), group, topic)
+		return harness.Install.Python("kafka/aiokafka_group.py", harness.Server.Addr(), group, topic)
 	}),
 	"sarama-2.8":         saramaGroup{sarama.V2_8_0_0},
 	"sarama-3.6":         saramaGroup{sarama.V3_6_0_0},
@@ -52,7 +52,7 @@ func kcatGroup(strategy string) groupPeer {
 
 func confluentGroup(strategy string) groupPeer {
 	return processPeer(func(group, topic string) *exec.Cmd {
-		return harness.Install.Python("confluent_group.py", harness.Server.Addr(), group, topic, strategy)
+		return harness.Install.Python("kafka/confluent_group.py", harness.Server.Addr(), group, topic, strategy)
 	})
 }
 

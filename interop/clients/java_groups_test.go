@@ -15,7 +15,7 @@ import (
 )
 
 func TestJavaConsumersShareGroupsWithEveryAssignor(t *testing.T) {
-	out, errs, err := harness.Bounded(t, harness.Install.JavaProgram("Groups.java", harness.Server.Addr()), 3*time.Minute)
+	out, errs, err := harness.Bounded(t, harness.Install.JavaProgram("kafka/Groups.java", harness.Server.Addr()), 3*time.Minute)
 	require.NoError(t, err, "%s\n%.6000s", out, errs)
 	for _, assignor := range []string{"Range", "RoundRobin", "Sticky", "CooperativeSticky"} {
 		for _, members := range []string{"dynamic", "static"} {

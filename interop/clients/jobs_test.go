@@ -16,7 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/interop/harness"
 )
 
-// jobPeer is a program that is handed jobs in a file, and the address of the server; see peers/jobs.py. All jobs that go
+// jobPeer is a program that is handed jobs in a file, and the address of the server; see peers/kafka/jobs.py. All jobs that go
 // together are done by one process.
 type jobPeer func(args ...string) *exec.Cmd
 

@@ -25,7 +25,7 @@ func TestF63_OlderKafkaJS(t *testing.T) {
 	exchangeWithKafkaJS(t, "kafkajs-1", harness.Install.OlderNode, corpus.Abilities{UniqueHeaders: true})
 }
 
-// kafkaJS is a way to run kafkajs_peer.js with one of its versions.
+// kafkaJS is a way to run kafka/kafkajs_peer.js with one of its versions.
 type kafkaJS func(script string, args ...string) *exec.Cmd
 
 // exchangeWithKafkaJS exchanges records in the codecs that kafkajs has without a further package.
@@ -69,7 +69,7 @@ func exchangeWithKafkaJS(t *testing.T, name string, js kafkaJS, reads corpus.Abi
 
 func (js kafkaJS) run(t *testing.T, stdin []byte, args ...string) []byte {
 	t.Helper()
-	command := js("kafkajs_peer.js", append([]string{harness.Server.Addr()}, args...)...)
+	command := js("kafka/kafkajs_peer.js", append([]string{harness.Server.Addr()}, args...)...)
 	command.Stdin = bytes.NewReader(stdin)
 	out, errs, err := harness.Bounded(t, command, 3*time.Minute)
 	require.NoError(t, err, "%.3000s", errs)

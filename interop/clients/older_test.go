@@ -26,16 +26,16 @@ func olderClients(t *testing.T) map[string]olderClient {
 	t.Helper()
 	all := map[string]olderClient{
 		"kafka-python-2.0": {
-			jobs: olderPython("kafka_python_peer.py"),
+			jobs: olderPython("kafka/kafka_python_peer.py"),
 			group: processPeer(func(group, topic string) *exec.Cmd {
-				return harness.Install.OlderPython("kafka_python_group.py", harness.Server.Addr(), group, topic)
+				return harness.Install.OlderPython("kafka/kafka_python_group.py", harness.Server.Addr(), group, topic)
 			}),
 			traits: traits{writes: corpus.Abilities{NoBareNulls: true, NoHeaderNulls: true}},
 		},
 		"aiokafka-0.8": {
-			jobs: olderPython("aiokafka_peer.py"),
+			jobs: olderPython("kafka/aiokafka_peer.py"),
 			group: processPeer(func(group, topic string) *exec.Cmd {
-				return harness.Install.OlderPython("aiokafka_group.py", harness.Server.Addr(), group, topic)
+				return harness.Install.OlderPython("kafka/aiokafka_group.py", harness.Server.Addr(), group, topic)
 			}),
 			traits: traits{writes: corpus.Abilities{NoBareNulls: true, NoHeaderNulls: true}, idempotent: true},
 		},
@@ -47,7 +47,7 @@ func olderClients(t *testing.T) map[string]olderClient {
 	versions, err := harness.Install.JavaClients()
 	require.NoError(t, err)
 	classes := t.TempDir()
-	require.NoError(t, harness.Install.CompileJava(versions[0], "Client.java", classes))
+	require.NoError(t, harness.Install.CompileJava(versions[0], "kafka/Client.java", classes))
 	for _, version := range append(versions, "") {
 		all["java-"+version] = javaClient(version, classes)
 	}

@@ -9,6 +9,6 @@ import (
 )
 
 func TestTablesFromPyarrowPandasPolarsAndDuckDB(t *testing.T) {
-	out, err := harness.Install.Python("test_flight.py", harness.Server.FlightAddr()).CombinedOutput()
+	out, err := harness.Install.Python("tables/test_flight.py", harness.Server.FlightAddr()).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }

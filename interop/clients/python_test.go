@@ -2,6 +2,7 @@ package clients
 
 import (
 	"os/exec"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -13,30 +14,30 @@ import (
 )
 
 func TestConfluentKafka(t *testing.T) {
-	exchange(t, pythonPeer("confluent_peer.py"), traits{idempotent: true})
+	exchange(t, pythonPeer("kafka/confluent_peer.py"), traits{idempotent: true})
 }
 
 func TestKafkaPython(t *testing.T) {
-	exchange(t, pythonPeer("kafka_python_peer.py"), traits{
+	exchange(t, pythonPeer("kafka/kafka_python_peer.py"), traits{
 		writes:     corpus.Abilities{NoBareNulls: true, NoHeaderNulls: true},
 		idempotent: true,
 	})
 }
 
 func TestAIOKafka(t *testing.T) {
-	exchange(t, pythonPeer("aiokafka_peer.py"), traits{
+	exchange(t, pythonPeer("kafka/aiokafka_peer.py"), traits{
 		writes:     corpus.Abilities{NoBareNulls: true, NoHeaderNulls: true},
 		idempotent: true,
 	})
 }
 
 func TestPythonClientsCreateListAndDeleteTopics(t *testing.T) {
-	for _, script := range []string{"confluent_peer.py", "kafka_python_peer.py", "aiokafka_peer.py"} {
+	for _, script := range []string{"kafka/confluent_peer.py", "kafka/kafka_python_peer.py", "kafka/aiokafka_peer.py"} {
 		t.Run(script, func(t *testing.T) {
-			pythonPeer(script).admin(t, "made-by-"+script)
+			pythonPeer(script).admin(t, "made-by-"+filepath.Base(script))
 			topics, err := kadm.NewClient(harness.Client(t)).ListTopics(harness.Limited(t, time.Minute))
 			require.NoError(t, err)
-			require.False(t, topics.Has("made-by-"+script), "it was not deleted")
+			require.False(t, topics.Has("made-by-"+filepath.Base(script)), "it was not deleted")
 		})
 	}
 }

@@ -14,7 +14,7 @@ func registryURL() string { return "http://" + harness.Server.HTTPAddr() + "/reg
 
 func TestConfluentSerialisersOfAllFormatsUseTheRegistry(t *testing.T) {
 	t.Parallel()
-	_, stderr, err := harness.Bounded(t, harness.Install.Python("confluent_registry.py", harness.Server.Addr(), registryURL()), 3*time.Minute)
+	_, stderr, err := harness.Bounded(t, harness.Install.Python("kafka/confluent_registry.py", harness.Server.Addr(), registryURL()), 3*time.Minute)
 	require.NoError(t, err, "%s", stderr)
 }
 

@@ -22,11 +22,11 @@ func TestJavaAndLibrdkafkaCommitAbortAndAreFenced(t *testing.T) {
 	older, err := harness.Install.JavaClients()
 	require.NoError(t, err)
 	classes := t.TempDir()
-	require.NoError(t, harness.Install.CompileJava(older[0], "Transactions.java", classes))
+	require.NoError(t, harness.Install.CompileJava(older[0], "kafka/Transactions.java", classes))
 	for topic, command := range map[string]*exec.Cmd{
 		"txn-java":        harness.Install.JavaClient("", classes, "Transactions"),
 		"txn-java-oldest": harness.Install.JavaClient(older[0], classes, "Transactions"),
-		"txn-librdkafka":  harness.Install.Python("confluent_transactions.py"),
+		"txn-librdkafka":  harness.Install.Python("kafka/confluent_transactions.py"),
 	} {
 		t.Run(topic, func(t *testing.T) {
 			harness.CreateTopics(t, nil, topic)
@@ -78,7 +78,7 @@ func TestKafkaStreamsCountsExactlyThroughKillsOfServerAndApplication(t *testing.
 	ctx := harness.Limited(t, 6*time.Minute)
 	s := killableServer(ctx, t, "words", "counts")
 	classes, state := t.TempDir(), filepath.Join(t.TempDir(), "state")
-	require.NoError(t, harness.Install.CompileJava("", "StreamsCount.java", classes))
+	require.NoError(t, harness.Install.CompileJava("", "kafka/StreamsCount.java", classes))
 	application := processPeer(func(_, _ string) *exec.Cmd {
 		return harness.Install.JavaClient("", classes, "StreamsCount", s.Addr(), state)
 	})

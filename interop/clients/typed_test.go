@@ -16,7 +16,7 @@ import (
 func TestDecodedRecordsEqualThoseOfFastavroAndProtobuf(t *testing.T) {
 	t.Parallel()
 	s := harness.Server
-	script := harness.Install.Python("typed_records.py", s.Addr(), s.FlightAddr(), s.HTTPAddr(), harness.Maker.Binary())
+	script := harness.Install.Python("kafka/typed_records.py", s.Addr(), s.FlightAddr(), s.HTTPAddr(), harness.Maker.Binary())
 	_, stderr, err := harness.Bounded(t, script, 5*time.Minute)
 	require.NoError(t, err, "%s", stderr)
 }
@@ -26,7 +26,7 @@ func TestCompatibleVersionsReachTypedReadsAndTables(t *testing.T) {
 	t.Parallel()
 	s := harness.Server
 	seeds := cmp.Or(os.Getenv("INTEROP_VERSION_SEEDS"), "2")
-	script := harness.Install.Python("schema_versions.py", s.Addr(), s.FlightAddr(), s.HTTPAddr(), harness.Maker.Binary(), fmt.Sprint(sweep.Seed(t)), seeds)
+	script := harness.Install.Python("kafka/schema_versions.py", s.Addr(), s.FlightAddr(), s.HTTPAddr(), harness.Maker.Binary(), fmt.Sprint(sweep.Seed(t)), seeds)
 	_, stderr, err := harness.Bounded(t, script, time.Hour)
 	require.NoError(t, err, "%s", stderr)
 }

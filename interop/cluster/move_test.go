@@ -18,7 +18,7 @@ import (
 
 func TestADiskClusterMovesIntoTheStoreUnderAnExactlyOnceJobAndThenLosesItsDisks(t *testing.T) {
 	f := prepare(t, Options{Store: true}).startAll()
-	f.moveIn(install.Python("confluent_copy.py", strings.Join(f.Addrs(), ","), "in", "out"), f.Nodes[0])
+	f.moveIn(install.Python("kafka/confluent_copy.py", strings.Join(f.Addrs(), ","), "in", "out"), f.Nodes[0])
 }
 
 // moveIn moves every topic while job copies "in" to "out". The victim is killed during the move of the groups' offsets.

@@ -13,7 +13,7 @@ import (
 func TestThePythonPackageWritesAndFollowsThroughTheLossOfItsNode(t *testing.T) {
 	f := prepare(t, Options{Args: append([]string{"--store", "file://" + t.TempDir(), "--store.shared"}, quickTimeouts...)}).startAll()
 	var stderr bytes.Buffer
-	script := install.Python("python_failover.py", f.Nodes[0].FlightAddr())
+	script := install.Python("tables/python_failover.py", f.Nodes[0].FlightAddr())
 	script.Env = append(script.Environ(), "PYTHONPATH="+filepath.Join(install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1")
 	script.Stderr = &stderr
 	answers, err := script.StdinPipe()

@@ -48,8 +48,8 @@ func TestReplicasAreCompactedAndEqualAfterRestartsAndKillsUnderTransactions(t *t
 	r.txns = ledger.StartTransactions(ledger.TxnOptions{
 		Addrs: r.Addrs(), Topic: "plain", Compacted: "keyed", Partitions: restartPartitions, Writers: 1,
 		Peers: []ledger.TxnPeer{
-			func(id string) *exec.Cmd { return install.JavaProgram("LedgerWriter.java", servers, id) },
-			func(id string) *exec.Cmd { return install.Python("confluent_ledger_writer.py", servers, id) },
+			func(id string) *exec.Cmd { return install.JavaProgram("kafka/LedgerWriter.java", servers, id) },
+			func(id string) *exec.Cmd { return install.Python("kafka/confluent_ledger_writer.py", servers, id) },
 		},
 	})
 	defer r.txns.Stop()

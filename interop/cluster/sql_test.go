@@ -28,7 +28,7 @@ func TestSQLWorkersOfEveryNodeHaveTheCurrentRightsOfEveryKindOfLogin(t *testing.
 	f.cli(password+"\n", "user", "create", "alice")
 	f.cli("", "acl", "allow", "alice", "read", "--table", "open_*")
 	f.cli("", "acl", "allow", "alice", "describe", "--table", "listed")
-	script := install.Python("sql_cluster.py", program, ca.File, certificate("admin"), certificate("alice"), password, issuer.Token("alice", nil),
+	script := install.Python("sql/cluster.py", program, ca.File, certificate("admin"), certificate("alice"), password, issuer.Token("alice", nil),
 		f.Nodes[0].FlightAddr(), f.Nodes[1].FlightAddr(), f.Nodes[2].FlightAddr())
 	script.Env = append(script.Environ(), "PYTHONPATH="+filepath.Join(install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1",
 		"TIDEMARK_SERVER="+f.Nodes[0].Addr())

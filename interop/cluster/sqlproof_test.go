@@ -27,8 +27,8 @@ func TestSQLEqualsDuckDBThroughTheLakeFlightAndFlightSQL(t *testing.T) {
 		nodes = append(nodes, n.FlightAddr())
 	}
 	tpch := t.TempDir()
-	f.output(install.LakePython("tpch.py", cmp.Or(os.Getenv("TPCH_SCALE"), "0.01"), tpch))
-	script := install.Python("sql_proof.py", strings.Join(nodes, ","), ca.File, password, tpch, cmp.Or(os.Getenv("SQL_SEEDS"), "0:2"))
+	f.output(install.LakePython("sql/tpch.py", cmp.Or(os.Getenv("TPCH_SCALE"), "0.01"), tpch))
+	script := install.Python("sql/proof.py", strings.Join(nodes, ","), ca.File, password, tpch, cmp.Or(os.Getenv("SQL_SEEDS"), "0:2"))
 	script.Env = append(script.Environ(), "PYTHONPATH="+filepath.Join(install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1")
 	t.Log(f.output(script))
 }

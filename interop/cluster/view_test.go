@@ -23,7 +23,7 @@ func TestGeneratedViewsEqualTheirQueriesThroughKills(t *testing.T) {
 	steps := cmp.Or(os.Getenv("VIEW_STEPS"), "6")
 	seed := fmt.Sprint(sweep.Seed(t))
 	var stderr bytes.Buffer
-	script := install.Python("view_model.py", seed, steps, strings.Join(f.Addrs(), ","), f.Nodes[0].FlightAddr(), f.Nodes[1].FlightAddr(), f.Nodes[2].FlightAddr())
+	script := install.Python("views/model.py", seed, steps, strings.Join(f.Addrs(), ","), f.Nodes[0].FlightAddr(), f.Nodes[1].FlightAddr(), f.Nodes[2].FlightAddr())
 	script.Env = append(script.Environ(), "PYTHONPATH="+filepath.Join(install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1")
 	script.Stderr = &stderr
 	answers, err := script.StdinPipe()

@@ -58,20 +58,20 @@ func (f *fixture) peerArgs(j zoneJob) []string {
 	return args
 }
 
-func (f *fixture) runJava(j zoneJob) { f.output(install.JavaProgram("Zones.java", f.peerArgs(j)...)) }
+func (f *fixture) runJava(j zoneJob) { f.output(install.JavaProgram("kafka/Zones.java", f.peerArgs(j)...)) }
 
 func (f *fixture) runSpring(j zoneJob) {
-	jvm := []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", install.Path("spring", "*"), install.Peer("SpringZones.java")}
+	jvm := []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", install.Path("spring", "*"), install.Peer("kafka/SpringZones.java")}
 	f.output(exec.CommandContext(f.ctx, "java", slices.Concat(jvm, f.peerArgs(j))...))
 }
 
 func pythonClient(name string) func(*fixture, zoneJob) {
 	return func(f *fixture, j zoneJob) {
-		f.output(install.Python("python_zones.py", slices.Concat([]string{name}, f.peerArgs(j))...))
+		f.output(install.Python("tables/python_zones.py", slices.Concat([]string{name}, f.peerArgs(j))...))
 	}
 }
 
-func (f *fixture) runKafkaJS(j zoneJob) { f.output(install.Node("kafkajs_zones.js", f.peerArgs(j)...)) }
+func (f *fixture) runKafkaJS(j zoneJob) { f.output(install.Node("kafka/kafkajs_zones.js", f.peerArgs(j)...)) }
 
 func (f *fixture) runKcat(j zoneJob) {
 	command := exec.CommandContext(f.ctx, "kcat", "-b", strings.Join(f.Addrs(), ","), "-t", j.topic, "-X", "client.id="+j.clientID)

@@ -58,7 +58,7 @@ func startWriters(t *testing.T, install server.Install, s *server.Server) []*wri
 	return []*writer{
 		startWriter(t, s, "java", install.Java("org.apache.kafka.tools.VerifiableProducer", "--bootstrap-server", s.Addr(),
 			"--topic", "java", "--throughput", "200", "--command-config", config)),
-		startWriter(t, s, "librdkafka", install.Python("confluent_writer.py", s.Addr(), "librdkafka")),
+		startWriter(t, s, "librdkafka", install.Python("kafka/confluent_writer.py", s.Addr(), "librdkafka")),
 	}
 }
 

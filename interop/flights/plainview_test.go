@@ -13,7 +13,7 @@ import (
 func TestPlainViewsOnBothVersionsOfDuckDB(t *testing.T) {
 	for _, environment := range []string{"venv", "venv-lake"} {
 		t.Run(environment, func(t *testing.T) {
-			newWorkspace(t, sqlPython(environment)...).run(install.Python("test_plain_views.py"))
+			newWorkspace(t, sqlPython(environment)...).run(install.Python("sql/test_plain_views.py"))
 		})
 	}
 }
@@ -24,7 +24,7 @@ func TestPlainViewsHaveTheRightsOfTheirReaders(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, s.Kill()) })
 	certificate := func(user string) string { return s.CA.Issue(user, authtest.Year).File }
 	w := workspace{s.Server, t, t.TempDir(), nil}
-	w.run(install.Python("plain_view_rights.py", s.Flight, s.CA.File, certificate("admin"), certificate("alice")))
+	w.run(install.Python("sql/plain_view_rights.py", s.Flight, s.CA.File, certificate("admin"), certificate("alice")))
 }
 
 func TestPlainViewsSurviveARecoveryFromTheStore(t *testing.T) {

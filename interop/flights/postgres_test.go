@@ -4,6 +4,6 @@ import "testing"
 
 func TestPostgreSQLsClientsQueryAndFindTheTables(t *testing.T) {
 	w := newWorkspace(t)
-	w.run(install.Python("postgres_tables.py"))
-	w.run(install.Python("test_postgres.py"))
+	w.run(install.Python("postgres/tables.py"))
+	w.run(install.Python("postgres/test_postgres.py"))
 }

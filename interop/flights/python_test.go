@@ -57,11 +57,11 @@ func runPythonTests(t *testing.T, files ...string) {
 }
 
 func TestFlightSQLThroughADBC(t *testing.T) {
-	newWorkspace(t).run(install.Python("test_adbc.py"))
+	newWorkspace(t).run(install.Python("sql/test_adbc.py"))
 }
 
 func TestFlightSQLThroughSQLAlchemy(t *testing.T) {
-	newWorkspace(t).run(install.Python("test_sqlalchemy.py"))
+	newWorkspace(t).run(install.Python("sql/test_sqlalchemy.py"))
 }
 
 func TestThePythonPackageAndADBCLogInAndObeyACLs(t *testing.T) {
@@ -78,7 +78,7 @@ func TestThePythonPackageAndADBCLogInAndObeyACLs(t *testing.T) {
 		w.run(command)
 	}
 	certificate := func(user string) string { return s.CA.Issue(user, authtest.Year).File }
-	w.run(install.Python("sql_logins.py", s.Flight, s.CA.File, certificate("alice"), password, s.Issuer.Token("alice", nil), certificate("admin")))
+	w.run(install.Python("sql/logins.py", s.Flight, s.CA.File, certificate("alice"), password, s.Issuer.Token("alice", nil), certificate("admin")))
 }
 
 func TestTheExamplesOfThePythonAndFlightSQLPagesRun(t *testing.T) {

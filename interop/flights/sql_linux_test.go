@@ -14,7 +14,7 @@ import (
 
 func TestSQLWorkersAnswerLikeThePackageWithinTheirSandbox(t *testing.T) {
 	w := newWorkspace(t, "--sql-memory", "256MiB")
-	w.run(install.Python("test_sql_workers.py", strconv.Itoa(w.PID())))
+	w.run(install.Python("sql/test_sql_workers.py", strconv.Itoa(w.PID())))
 }
 
 func TestSQLWorkersKeepSmallTablesOnlyWhileTheyAreCurrentAndReadable(t *testing.T) {
@@ -33,7 +33,7 @@ func TestSQLWorkersKeepSmallTablesOnlyWhileTheyAreCurrentAndReadable(t *testing.
 				command.Stdin = strings.NewReader(password + "\n")
 				w.run(command)
 			}
-			w.run(python("test_sql_kept.py", strconv.Itoa(s.PID()), postgres, s.Flight, s.CA.File, s.CA.Issue("admin", authtest.Year).File, password))
+			w.run(python("sql/test_sql_kept.py", strconv.Itoa(s.PID()), postgres, s.Flight, s.CA.File, s.CA.Issue("admin", authtest.Year).File, password))
 		})
 	}
 }

@@ -21,7 +21,7 @@ func BenchmarkSQL(b *testing.B) {
 	b.Run("flights", func(b *testing.B) { measureSQL(b, newWorkspace(b), "flights") })
 	b.Run("tpch", func(b *testing.B) {
 		w := newWorkspace(b)
-		w.run(install.LakePython("tpch.py", cmp.Or(os.Getenv("TPCH_SCALE"), "1"), w.dir))
+		w.run(install.LakePython("sql/tpch.py", cmp.Or(os.Getenv("TPCH_SCALE"), "1"), w.dir))
 		measureSQL(b, w, "tpch")
 	})
 }
@@ -29,7 +29,7 @@ func BenchmarkSQL(b *testing.B) {
 func measureSQL(b *testing.B, w workspace, data string) {
 	run := func(args ...string) []byte {
 		var out bytes.Buffer
-		c := install.Python("sql_bench.py", args...)
+		c := install.Python("bench/sql.py", args...)
 		c.Dir, c.Stdout = w.dir, &out
 		c.Env = append(os.Environ(), "TIDEMARK_FLIGHT="+w.FlightAddr(), "TZ=UTC")
 		require.NoError(b, driver.RunPython(b.Context(), install, binary, c))

@@ -189,7 +189,7 @@ func TestAViewWhoseCreatorWasDeletedSaysHowToTakeItOver(t *testing.T) {
 	w := workspace{s.Server, t, t.TempDir(), nil}
 	w.tidemark(password+"\n", "user", "create", "alice")
 	w.tidemark("", "acl", "allow", "alice", "all", "--table", "shop.*")
-	w.run(install.Python("view_creator.py", s.Flight, s.CA.File, s.CA.Issue("admin", authtest.Year).File, password))
+	w.run(install.Python("views/creator.py", s.Flight, s.CA.File, s.CA.Issue("admin", authtest.Year).File, password))
 }
 
 func TestViewsHaveTheRightsOfTheirCreators(t *testing.T) {
@@ -198,6 +198,6 @@ func TestViewsHaveTheRightsOfTheirCreators(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, s.Kill()) })
 	certificate := func(user string) string { return s.CA.Issue(user, authtest.Year).File }
 	w := workspace{s.Server, t, t.TempDir(), nil}
-	w.run(install.Python("view_rights.py", s.Flight, s.CA.File, certificate("admin"), certificate("alice"), certificate("bob")))
+	w.run(install.Python("views/rights.py", s.Flight, s.CA.File, certificate("admin"), certificate("alice"), certificate("bob")))
 	require.Regexp(t, `action="purge table" name=default.codes .*user=admin`, s.Output())
 }

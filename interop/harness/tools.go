@@ -37,7 +37,7 @@ func TryTools(t *testing.T, tools ...Tool) []ToolResult {
 		}
 		fmt.Fprintln(&lines, strings.Join(append([]string{tool.Class}, tool.Args...), "\t"))
 	}
-	command := Install.JavaProgram("Tools.java")
+	command := Install.JavaProgram("kafka/Tools.java")
 	command.Stdin = &lines
 	out, errs, err := Bounded(t, command, 5*time.Minute)
 	require.NoError(t, err, "%.3000s", errs)

@@ -48,7 +48,7 @@ type appendSystem struct {
 type appendRig struct {
 	b       *testing.B
 	batches []arrow.RecordBatch
-	// python runs a step of append_bench.py, and returns its CPU time.
+	// python runs a step of bench/append.py, and returns its CPU time.
 	python func(address, table, step string) time.Duration
 	names  []string // of the figures, in order
 	values map[figure.Key][]float64
@@ -67,7 +67,7 @@ func newAppendRig(b *testing.B) *appendRig {
 	require.NoError(b, writer.Close())
 	require.NoError(b, file.Close())
 
-	script := exec.CommandContext(b.Context(), install.Path("venv", "bin", "python"), install.Peer("append_bench.py"), file.Name(), strconv.Itoa(*appendCopies))
+	script := exec.CommandContext(b.Context(), install.Path("venv", "bin", "python"), install.Peer("run.py"), "bench/append.py", file.Name(), strconv.Itoa(*appendCopies))
 	script.Stderr = os.Stderr
 	steps, err := script.StdinPipe()
 	require.NoError(b, err)

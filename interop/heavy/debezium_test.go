@@ -15,17 +15,17 @@ func runDebezium(t *testing.T, script string) {
 }
 
 func TestTablesEqualThePostgreSQLThatDebeziumCaptures(t *testing.T) {
-	runDebezium(t, "debezium_peer.py")
+	runDebezium(t, "debezium/peer.py")
 }
 
 func TestDebeziumsValuesFromPostgreSQLMySQLAndMongoDBAreExactOrReported(t *testing.T) {
-	runDebezium(t, "debezium_sources.py")
+	runDebezium(t, "debezium/sources.py")
 }
 
 func TestTablesFollowRandomMigrationsOfPostgreSQLOrDescribeNamesThem(t *testing.T) {
-	runDebezium(t, "debezium_migrations.py")
+	runDebezium(t, "debezium/migrations.py")
 }
 
 func TestTablesEqualPostgreSQLAfterAKilledDebeziumRepeatsItsEvents(t *testing.T) {
-	runDebezium(t, "debezium_restart.py")
+	runDebezium(t, "debezium/restart.py")
 }

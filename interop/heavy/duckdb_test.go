@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -24,7 +23,7 @@ func onEachDuckDB(t *testing.T, script string, arguments func(console string) []
 		t.Run(name, func(t *testing.T) {
 			python := install.Path(environment, "bin", "python")
 			s, env := startWithPostgres(t, python)
-			command := exec.Command(python, append([]string{"-B", install.Peer(script)}, arguments(s.HTTPAddr())...)...)
+			command := install.PythonIn(environment, script, arguments(s.HTTPAddr())...)
 			command.Env = append(env, "PYTHONPATH="+site, "PATH="+filepath.Dir(binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
 			out, err := command.CombinedOutput()
 			require.NoError(t, err, "%s", out)
@@ -40,11 +39,11 @@ func TestViewsOfTPCDSGiveDuckDBsAnswers(t *testing.T) { checkTPCDS(t, "views") }
 // TPCDS_SCALE chooses another scale factor.
 func checkTPCDS(t *testing.T, kinds ...string) {
 	dir, scale := t.TempDir(), cmp.Or(os.Getenv("TPCDS_SCALE"), "0.02")
-	out, err := exec.Command(install.Path("venv-tpcds", "bin", "python"), install.Peer("tpcds.py"), "generate", dir, scale).CombinedOutput()
+	out, err := install.PythonIn("venv-tpcds", "sql/tpcds.py", "generate", dir, scale).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	for _, tables := range kinds {
 		t.Run(tables, func(t *testing.T) {
-			onEachDuckDB(t, "tpcds.py", func(string) []string { return []string{"check", dir, tables} })
+			onEachDuckDB(t, "sql/tpcds.py", func(string) []string { return []string{"check", dir, tables} })
 		})
 	}
 }
@@ -53,7 +52,7 @@ func checkTPCDS(t *testing.T, kinds ...string) {
 func TestManyRandomStatementsGiveDuckDBsAnswersThroughEveryPath(t *testing.T) {
 	seed := fmt.Sprint(sweep.Seed(t) + 1) // package flights tries the seed itself
 	count := cmp.Or(os.Getenv("SQL_COUNT"), "300")
-	onEachDuckDB(t, "sql_differential.py", func(console string) []string {
+	onEachDuckDB(t, "sql/differential.py", func(console string) []string {
 		return []string{seed, count, "2", console, "adbc", "command", "console", "psycopg", "psycopg-binary", "pgjdbc"}
 	})
 }

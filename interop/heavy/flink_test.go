@@ -40,13 +40,13 @@ func mirrorCommand(t testing.TB, target *server.Server, args ...string) {
 	require.NoError(t, err, "%s", out)
 }
 
-// startFlink runs FlinkCopy.java. The context ends with the job; stop returns its savepoint.
+// startFlink runs kafka/FlinkCopy.java. The context ends with the job; stop returns its savepoint.
 func startFlink(t *testing.T, s *server.Server, savepoint ...string) (running context.Context, stop func() string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	t.Cleanup(cancel)
 	job := exec.CommandContext(ctx, "java", append([]string{
 		"-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "--add-opens=java.base/java.util=ALL-UNNAMED",
-		"-cp", install.Path("flink", "*"), install.Peer("FlinkCopy.java"), s.Addr(), t.TempDir(),
+		"-cp", install.Path("flink", "*"), install.Peer("kafka/FlinkCopy.java"), s.Addr(), t.TempDir(),
 	}, savepoint...)...)
 	var stdout, stderr strings.Builder
 	job.Stdout, job.Stderr = &stdout, &stderr

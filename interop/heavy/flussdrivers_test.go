@@ -42,7 +42,7 @@ func startFluss(b *testing.B, syncs bool) tableServer {
 	dir, classes := b.TempDir(), b.TempDir()
 	command := func(class, jar string, args ...string) []string {
 		path := strings.Join([]string{classes, install.Path("fluss", jar), install.Path("fluss", "slf4j-api-1.7.36.jar")}, string(filepath.ListSeparator))
-		compiled, err := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", path, "-d", classes, install.Peer(class+".java")).CombinedOutput()
+		compiled, err := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", path, "-d", classes, install.Peer("bench/"+class+".java")).CombinedOutput()
 		require.NoError(b, err, "%s", compiled)
 		return append([]string{"java", "--add-opens=java.base/java.nio=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow",
 			"-Djava.io.tmpdir=" + classes, "-cp", path, class}, args...)
@@ -115,7 +115,7 @@ func widePage(i int64) string {
 	return string(page)
 }
 
-// eachBatch builds the rows of a step, the same as FlussClient.java does.
+// eachBatch builds the rows of a step, the same as bench/FlussClient.java does.
 func (s tableStep) eachBatch(use func(arrow.RecordBatch)) {
 	size := int64(keyedBatchRows)
 	if s.operation == "append" {

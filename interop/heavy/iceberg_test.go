@@ -93,7 +93,7 @@ func TestSparkReadsTheLakeThroughTheCatalog(t *testing.T) {
 	}
 	jars, err := filepath.Glob(install.Path("iceberg-spark", "*.jar"))
 	require.NoError(t, err)
-	spark := install.SparkPython("lake_spark.py", "http://"+web+"/iceberg", jars[0])
+	spark := install.SparkPython("lake/spark.py", "http://"+web+"/iceberg", jars[0])
 	var log bytes.Buffer
 	spark.Dir, spark.Stdin, spark.Stderr = t.TempDir(), strings.NewReader(queries), &log
 	spark.Env = append(spark.Environ(), "SPARK_LOCAL_IP=127.0.0.1")

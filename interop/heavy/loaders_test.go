@@ -21,19 +21,19 @@ func runLoads(t *testing.T, command *exec.Cmd) {
 }
 
 func TestDumpsOfPostgreSQLLoadWithTheirRowsAndKeys(t *testing.T) {
-	runLoads(t, install.Python("postgres_dumps.py"))
+	runLoads(t, install.Python("postgres/dumps.py"))
 }
 
 func TestLoadersThatAreCutOffEndWithTheRowsOfPostgreSQL(t *testing.T) {
-	runLoads(t, exec.Command(install.Path("venv-loaders", "bin", "python"), install.Peer("postgres_cutoffs.py")))
+	runLoads(t, install.PythonIn("venv-loaders", "postgres/cutoffs.py"))
 }
 
 func TestSQLMeshMeltanoSQLAlchemyAndDjangoChangeWhatTheyChangeInPostgreSQL(t *testing.T) {
 	t.Setenv("SQLMESH", install.Path("venv-sqlmesh", "bin", "sqlmesh"))
 	t.Setenv("MELTANO", install.Path("venv-meltano", "bin", "meltano"))
-	runLoads(t, exec.Command(install.Path("venv-loaders", "bin", "python"), install.Peer("postgres_frameworks.py")))
+	runLoads(t, install.PythonIn("venv-loaders", "postgres/frameworks.py"))
 }
 
 func TestLoadersStoreWhatTheyStoreInPostgreSQL(t *testing.T) {
-	runLoads(t, exec.Command(install.Path("venv-loaders", "bin", "python"), install.Peer("postgres_loaders.py")))
+	runLoads(t, install.PythonIn("venv-loaders", "postgres/loaders.py"))
 }

@@ -37,28 +37,28 @@ func TestPostgreSQLsHeavierClientsQueryAndFindTheTables(t *testing.T) {
 		out, err := command.CombinedOutput()
 		require.NoError(t, err, "%s", out)
 	}
-	run(t, install.Python("postgres_tables.py"))
+	run(t, install.Python("postgres/tables.py"))
 	odbc, _ := filepath.Glob("/usr/lib/*/odbc/psqlodbcw.so") // the pattern is valid
 	require.NotEmpty(t, odbc, "run interop/setup.sh peers")
 	env = append(env, "PSQLODBC="+odbc[0], "PSQL="+install.Path("psql-oldest", "bin", "psql")+":"+install.Path("psql-newest", "bin", "psql"))
 	for name, command := range map[string]*exec.Cmd{
-		"pgJDBC": exec.Command("java", "-XX:TieredStopAtLevel=1", "-cp", pgJDBC(), install.Peer("PostgresJdbc.java")),
-		"node":   exec.Command("node", install.Peer("postgres_node.js")),
-		"ORMs":   exec.Command("node", install.Peer("postgres_orms.js")),
-		"tools":  exec.Command(install.Path("venv-postgres-tools", "bin", "python"), install.Peer("postgres_tools.py")),
-		"pgcli":  exec.Command(install.Path("venv-pgcli", "bin", "python"), install.Peer("postgres_pgcli.py")),
+		"pgJDBC": exec.Command("java", "-XX:TieredStopAtLevel=1", "-cp", pgJDBC(), install.Peer("postgres/PostgresJdbc.java")),
+		"node":   exec.Command("node", install.Peer("postgres/node.js")),
+		"ORMs":   exec.Command("node", install.Peer("postgres/orms.js")),
+		"tools":  install.PythonIn("venv-postgres-tools", "postgres/tools.py"),
+		"pgcli":  install.PythonIn("venv-pgcli", "postgres/pgcli.py"),
 	} {
 		t.Run(name, func(t *testing.T) { run(t, command) })
 	}
 	t.Run("Superset", func(t *testing.T) {
-		run(t, install.Python("flight_sql_jdbc.py", "write", s.FlightAddr()))
-		run(t, install.SupersetPython("superset_peer.py", "postgresql://ana@/tidemark"))
+		run(t, install.Python("sql/flight_sql_jdbc.py", "write", s.FlightAddr()))
+		run(t, install.SupersetPython("sql/superset_peer.py", "postgresql://ana@/tidemark"))
 	})
 }
 
 func TestTheORMsOfNodeFindTheTablesWithDuckDB1(t *testing.T) {
 	_, env := startWithPostgres(t, install.Path("venv-lake", "bin", "python"))
-	for _, command := range []*exec.Cmd{install.Python("postgres_tables.py"), exec.Command("node", install.Peer("postgres_orms.js"))} {
+	for _, command := range []*exec.Cmd{install.Python("postgres/tables.py"), exec.Command("node", install.Peer("postgres/orms.js"))} {
 		command.Env = env
 		out, err := command.CombinedOutput()
 		require.NoError(t, err, "%s", out)
@@ -68,7 +68,7 @@ func TestTheORMsOfNodeFindTheTablesWithDuckDB1(t *testing.T) {
 // BENCH_ROWS chooses another number of flights.
 func BenchmarkPostgresListener(b *testing.B) {
 	for b.Loop() {
-		command := install.Python("postgres_bench.py", cmp.Or(os.Getenv("BENCH_ROWS"), "3400000"), "10")
+		command := install.Python("bench/postgres.py", cmp.Or(os.Getenv("BENCH_ROWS"), "3400000"), "10")
 		require.NoError(b, driver.RunPython(b.Context(), install, binary, command))
 	}
 }

@@ -90,11 +90,11 @@ func measureLoads(b *testing.B, s *server.Server) {
 	}
 }
 
-// BenchmarkSortedLake reports the figures of lake_sorted_bench.py.
+// BenchmarkSortedLake reports the figures of bench/lake_sorted.py.
 func BenchmarkSortedLake(b *testing.B) {
 	s := startTidemark(b)
 	var out bytes.Buffer
-	c := install.LakePython("lake_sorted_bench.py", strconv.Itoa(s.PID()))
+	c := install.LakePython("bench/lake_sorted.py", strconv.Itoa(s.PID()))
 	c.Dir, c.Stdout = b.TempDir(), &out
 	c.Env = append(os.Environ(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "LAKE_CATALOG=http://"+s.HTTPAddr()+"/iceberg")
 	require.NoError(b, driver.RunPython(b.Context(), install, binary, c))

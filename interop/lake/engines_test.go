@@ -60,9 +60,9 @@ func startTidemark(t testing.TB, args ...string) *server.Server {
 	return s
 }
 
-// enginesCommand returns a command that runs steps of lake_engines.py. env holds further variables as NAME=VALUE.
+// enginesCommand returns a command that runs steps of lake/engines.py. env holds further variables as NAME=VALUE.
 func enginesCommand(s *server.Server, env []string, steps ...string) *exec.Cmd {
-	c := install.LakePython("lake_engines.py", steps...)
+	c := install.LakePython("lake/engines.py", steps...)
 	c.Dir = filepath.Dir(s.DataDir()) // ClickHouse reads local files only below its working directory
 	c.Env = append(os.Environ(), "TIDEMARK_SERVER="+s.Addr(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "LAKE_CATALOG=http://"+s.HTTPAddr()+"/iceberg",
 		"PATH="+filepath.Dir(binary)+string(os.PathListSeparator)+os.Getenv("PATH"))

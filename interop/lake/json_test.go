@@ -71,7 +71,7 @@ func trickleJSON(t *testing.T, seed uint64) {
 	for id, row := range rowsByID(t, command(t, "", "read", "events", "--format=jsonl", flight), len(records)) {
 		jsontest.RequireRebuilds(t, records[id], row)
 	}
-	python := install.LakePython("lake_json.py", "default.events")
+	python := install.LakePython("lake/json.py", "default.events")
 	python.Env = append(os.Environ(), "LAKE_CATALOG=http://"+s.HTTPAddr()+"/iceberg")
 	var stderr strings.Builder
 	python.Stderr = &stderr

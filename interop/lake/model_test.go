@@ -25,7 +25,7 @@ func TestReadersGetOnlyAnswersOfTheModelWhileTablesChange(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			args := append([]string{fmt.Sprint(seed), tableOptions()}, strings.Fields(tables)...)
 			c := install.LakePython(filepath.Join("tablemodel", "main.py"), args...)
-			path := install.Peer("") + string(os.PathListSeparator) + filepath.Join(install.Root(), "python", "src")
+			path := filepath.Join(install.Root(), "python", "src")
 			c.Env = append(os.Environ(), "TIDEMARK="+binary, "PYTHONPATH="+path, "PYTHONDONTWRITEBYTECODE=1")
 			out, err := c.CombinedOutput()
 			t.Logf("%s", out)

@@ -62,7 +62,7 @@ func (r consoleRig) awaitRows(s *server.Server, statement string, want ...string
 }
 
 func (r consoleRig) sendWithPythonSDK(s *server.Server, token string) {
-	python := r.install.Python("otel_peer.py")
+	python := r.install.Python("http/otel_peer.py")
 	python.Env = append(os.Environ(), "OTEL_SERVICE_NAME=py", "OTEL_EXPORTER_OTLP_ENDPOINT=http://"+s.HTTPAddr(), "OTEL_EXPORTER_OTLP_COMPRESSION=gzip",
 		"OTEL_EXPORTER_OTLP_TIMEOUT=120", "OTEL_EXPORTER_OTLP_HEADERS=Authorization=Bearer%20"+token)
 	r.output(python)

@@ -50,12 +50,12 @@ func TestClientsLogInWithEveryMechanism(t *testing.T) {
 	bad := []string{file("SCRAM-SHA-512", "wrong"), file("OAUTHBEARER", s.Issuer.Token("alice", map[string]any{"aud": "other"}))}
 
 	t.Run("Java", func(t *testing.T) {
-		out := run(t, install.JavaProgram("Logins.java", slices.Concat(good, bad)...), "")
+		out := run(t, install.JavaProgram("kafka/Logins.java", slices.Concat(good, bad)...), "")
 		require.Equal(t, len(good), strings.Count(out, "read hello, then TopicAuthorizationException"), out)
 		require.Equal(t, len(bad), strings.Count(out, "read nothing, then SaslAuthenticationException"), out)
 	})
 	t.Run("Python", func(t *testing.T) {
-		run(t, install.Python("logins_test.py", s.SSL, s.SASLSSL, s.Flight, s.CA.File, pem, password, token, expired), "")
+		run(t, install.Python("kafka/logins_test.py", s.SSL, s.SASLSSL, s.Flight, s.CA.File, pem, password, token, expired), "")
 	})
 	t.Run("kcat", func(t *testing.T) {
 		kcat := func(secret string, args ...string) *exec.Cmd {
@@ -99,7 +99,7 @@ func TestKafkaToolsManageUsersACLsAndQuotas(t *testing.T) {
 		acls + "--list --topic b-1 --resource-pattern-type match",
 	}
 	login := " --bootstrap-server " + s.SASLSSL + " --command-config " + javaProperties(t, s, "SCRAM-SHA-512", "admin", password) + "\n"
-	out := run(t, install.JavaProgram("Tools.java"), strings.ReplaceAll(strings.Join(commands, login)+login, " ", "\t"))
+	out := run(t, install.JavaProgram("kafka/Tools.java"), strings.ReplaceAll(strings.Join(commands, login)+login, " ", "\t"))
 	require.Len(t, regexp.MustCompile(`(?m)^exit 0 `).FindAllString(out, -1), len(commands), out)
 	require.Contains(t, out, "SCRAM-SHA-256=iterations=8192")
 	require.Contains(t, out[strings.LastIndex(out, "exit 0"):], "operation=WRITE")

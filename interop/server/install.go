@@ -102,29 +102,29 @@ func (in Install) javaClient(version string) string {
 
 // Python returns a command that runs one of the scripts in peers/ with the clients from PyPI.
 func (in Install) Python(script string, args ...string) *exec.Cmd {
-	return in.python("venv", script, args)
+	return in.PythonIn("venv", script, args...)
 }
 
 // OlderPython is [Install.Python] with older clients, which `setup.sh peers older` installs.
 func (in Install) OlderPython(script string, args ...string) *exec.Cmd {
-	return in.python("venv-older", script, args)
+	return in.PythonIn("venv-older", script, args...)
 }
 
 // LakePython is [Install.Python] with the engines that read Iceberg.
 func (in Install) LakePython(script string, args ...string) *exec.Cmd {
-	return in.python("venv-lake", script, args)
+	return in.PythonIn("venv-lake", script, args...)
 }
 
 // SparkPython is [Install.Python] with Spark, which `setup.sh peers spark` installs.
 func (in Install) SparkPython(script string, args ...string) *exec.Cmd {
-	command := in.python("venv-spark", script, args)
+	command := in.PythonIn("venv-spark", script, args...)
 	command.Env = append(command.Environ(), "JAVA_HOME="+in.Path("java-spark", "lib", "jvm"))
 	return command
 }
 
 // SupersetPython is [Install.Python] with Superset, which `setup.sh peers superset` installs.
 func (in Install) SupersetPython(script string, args ...string) *exec.Cmd {
-	return in.python("venv-superset", script, args)
+	return in.PythonIn("venv-superset", script, args...)
 }
 
 // Path returns where setup.sh has put a directory or file.
@@ -132,9 +132,9 @@ func (in Install) Path(elements ...string) string {
 	return filepath.Join(append([]string{in.cache}, elements...)...)
 }
 
-func (in Install) python(venv, script string, args []string) *exec.Cmd {
-	return exec.Command(filepath.Join(in.cache, venv, "bin", "python"),
-		append([]string{filepath.Join(in.module, "peers", script)}, args...)...)
+// PythonIn is [Install.Python] in any virtual environment that setup.sh installs.
+func (in Install) PythonIn(venv, script string, args ...string) *exec.Cmd {
+	return exec.Command(in.Path(venv, "bin", "python"), append([]string{"-B", in.Peer("run.py"), script}, args...)...)
 }
 
 // Node returns a command that runs one of the scripts in peers/ with kafkajs.

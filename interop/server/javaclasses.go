@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// JavaProgram returns a command that runs one of the files in peers/, such as Tools.java, with Kafka's libraries. If the file does not
+// JavaProgram returns a command that runs one of the files in peers/, such as kafka/Tools.java, with Kafka's libraries. If the file does not
 // compile, starting the command returns that error.
 func (in Install) JavaProgram(file string, args ...string) *exec.Cmd {
 	classes, err := in.compiled("", file)
-	command := in.JavaClient("", classes, strings.TrimSuffix(file, ".java"), args...)
+	command := in.JavaClient("", classes, strings.TrimSuffix(filepath.Base(file), ".java"), args...)
 	if err != nil {
 		command.Err = err
 	}
@@ -40,7 +40,7 @@ func (in Install) compiled(version, file string) (string, error) {
 		}
 		inputs = append(inputs, content...)
 	}
-	classes := in.Path("classes", fmt.Sprintf("%s-%x", file, sha256.Sum256(inputs)))
+	classes := in.Path("classes", fmt.Sprintf("%s-%x", filepath.Base(file), sha256.Sum256(inputs)))
 	if exists(classes) {
 		return classes, nil
 	}

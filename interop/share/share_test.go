@@ -40,7 +40,7 @@ func TestShareGroups(t *testing.T) {
 
 	t.Run("Java and Kafka's tools", func(t *testing.T) {
 		run(t, tidemark("group config java --config share.auto.offset.reset=earliest --config share.delivery.count.limit=3"), "")
-		require.Contains(t, run(t, install.JavaProgram("Shares.java", s.Addr(), "7"), ""), "[0#1, 1#1, 1#2, 1#3, 2#1, 3#1]")
+		require.Contains(t, run(t, install.JavaProgram("kafka/Shares.java", s.Addr(), "7"), ""), "[0#1, 1#1, 1#2, 1#3, 2#1, 3#1]")
 		require.NoError(t, s.Kill())
 		require.NoError(t, s.Start(t.Context()))
 
@@ -57,7 +57,7 @@ func TestShareGroups(t *testing.T) {
 			script += "org.apache.kafka.tools.consumer.group.ShareGroupCommand --bootstrap-server " + s.Addr() + " " + step[0] + "\n"
 			want += "exit 0 .*" + regexp.QuoteMeta(step[1]) + ".*"
 		}
-		require.Regexp(t, want, run(t, install.JavaProgram("Tools.java"), strings.ReplaceAll(script, " ", "\t")))
+		require.Regexp(t, want, run(t, install.JavaProgram("kafka/Tools.java"), strings.ReplaceAll(script, " ", "\t")))
 	})
 	t.Run("a rewind starts at the first unfinished record", func(t *testing.T) {
 		run(t, tidemark("topic create later --config delivery.mode=scheduled"), "")

@@ -54,7 +54,7 @@ func TestARunningPoolFindsAnInstalledEnvironment(t *testing.T) {
 }
 
 func TestTheInstalledVersionsAreThoseOfTheTestsAndTheImage(t *testing.T) {
-	for _, file := range []string{"interop/peers/requirements.txt", "Dockerfile"} {
+	for _, file := range []string{"interop/peers/requirements/main.txt", "Dockerfile"} {
 		text, err := os.ReadFile(filepath.Join("../../..", file))
 		require.NoError(t, err)
 		for _, requirement := range sqlenv.Requirements() {

@@ -67,7 +67,7 @@ func TestTheSQLImageRunsLikeThePlainOneWithTheTestedPackages(t *testing.T) {
 	}
 	require.Contains(t, stage, "TIDEMARK_SQL=true")
 	for _, name := range []string{"duckdb", "pyarrow", "fsspec"} {
-		pin := regexp.MustCompile(`(?m)^` + name + `==\S+`).FindString(readFile(t, "interop/peers/requirements.txt"))
+		pin := regexp.MustCompile(`(?m)^` + name + `==\S+`).FindString(readFile(t, "interop/peers/requirements/main.txt"))
 		require.NotEmpty(t, pin, name)
 		require.Contains(t, stage, pin)
 	}

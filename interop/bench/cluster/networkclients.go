@@ -65,7 +65,7 @@ func (s *subject) scanAtReadyNodes(ctx context.Context) error {
 }
 
 func pythonClient(env driver.Env, kind string, servers []string) (writer, error) {
-	script := env.Install.Python("pause_client.py", kind, strings.Join(servers, ","))
+	script := env.Install.Python("bench/pause_client.py", kind, strings.Join(servers, ","))
 	script.Env = append(script.Environ(), "PYTHONPATH="+filepath.Join(env.Install.Root(), "python", "src"), "PYTHONDONTWRITEBYTECODE=1")
 	script.Stderr = os.Stderr
 	requests, inErr := script.StdinPipe()

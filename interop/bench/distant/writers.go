@@ -64,7 +64,7 @@ func franz(rate int, options ...kgo.Opt) writeFunc {
 
 func (b *bench) python(client string, rate int) writeFunc {
 	return func(ctx context.Context, node *server.Server) error {
-		return runUntilDone(ctx, b.env.Install.Python("distant_writer.py", client, node.Addr(), node.FlightAddr(), name, strconv.Itoa(rate)))
+		return runUntilDone(ctx, b.env.Install.Python("bench/distant_writer.py", client, node.Addr(), node.FlightAddr(), name, strconv.Itoa(rate)))
 	}
 }
 

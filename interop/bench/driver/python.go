@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
-// request is what a script sends through peers/bench_rig.py. Requests and answers are lines of JSON on its descriptor 3.
+// request is what a script sends through peers/bench/rig.py. Requests and answers are lines of JSON on its descriptor 3.
 type request struct {
 	Op   string
 	PID  int

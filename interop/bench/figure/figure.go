@@ -1,5 +1,5 @@
 // Package figure passes measurements from a benchmark to the command publish, as lines of the benchmark's output.
-// peers/bench_rig.py prints the same lines.
+// peers/bench/rig.py prints the same lines.
 package figure
 
 import (

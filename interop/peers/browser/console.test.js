@@ -513,7 +513,7 @@ async function withoutRights() {
 }
 
 const scenarios = {
-  /** For capture_commands.py, whose database has the table orders, and the table unusable, which cannot be published. */
+  /** For capture/commands.py, whose database has the table orders, and the table unusable, which cannot be published. */
   async capture() {
     const { CAPTURE_NAME: name, CAPTURE_SOURCE: source } = process.env;
     await signIn();

@@ -10,11 +10,11 @@ from collections import Counter
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
 
-import options
-import plan
-from operations import OPERATIONS
-from servers import Servers
-from table import Table
+from peers.tablemodel import options
+from peers.tablemodel import plan
+from peers.tablemodel.operations import OPERATIONS
+from peers.tablemodel.servers import Servers
+from peers.tablemodel.table import Table
 
 
 def run(seed: int, only: list[str]) -> list[str]:

@@ -11,14 +11,14 @@ from dataclasses import dataclass
 from typing import Any
 
 import duckdb
-import options
+from peers.tablemodel import options
 import pyarrow as pa
 import tidemark
-from model import Change, Row, Timeline, require
-from options import Features
-from readers import EVERYTHING, Changelog, flight, plain
-from sources import JSON, WIDE, Capture, Debezium
-from table import UNTOUCHED, Table
+from peers.tablemodel.model import Change, Row, Timeline, require
+from peers.tablemodel.options import Features
+from peers.tablemodel.readers import EVERYTHING, Changelog, flight, plain
+from peers.tablemodel.sources import JSON, WIDE, Capture, Debezium
+from peers.tablemodel.table import UNTOUCHED, Table
 
 DECIMAL = pa.decimal128(12, 2)
 SPARE = {"id": -1}  # the row of the other table in a swap

@@ -5,9 +5,9 @@ import random
 from collections import defaultdict
 from dataclasses import dataclass
 
-import options
-from operations import OPERATIONS, Operation
-from options import Features
+from peers.tablemodel import options
+from peers.tablemodel.operations import OPERATIONS, Operation
+from peers.tablemodel.options import Features
 
 Pair = frozenset[str]
 OUTAGES = ["", "", "kill", "", "recover", "", "kill"]  # one for each round, in which each table has one operation

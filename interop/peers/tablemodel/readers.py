@@ -16,9 +16,9 @@ from confluent_kafka import (
     KafkaException,
     TopicPartition,
 )
-from model import Row
-from servers import Servers
-from sources import microseconds
+from peers.tablemodel.model import Row
+from peers.tablemodel.servers import Servers
+from peers.tablemodel.sources import microseconds
 
 ODD = "-"  # in a column of numbers
 

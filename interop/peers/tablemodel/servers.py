@@ -10,7 +10,7 @@ from typing import Any
 
 import duckdb
 import tidemark
-from capture_rig import TIMEOUT, Postgres, Tidemark
+from peers.capture.rig import TIMEOUT, Postgres, Tidemark
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
 

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 import tidemark
-from capture_rig import TIMEOUT, await_recovery
+from peers.capture.rig import TIMEOUT, await_recovery
 from confluent_kafka.admin import NewTopic
-from model import Change, Row
+from peers.tablemodel.model import Change, Row
 
 if TYPE_CHECKING:
-    from table import Table
+    from peers.tablemodel.table import Table
 
 EPOCH = datetime.datetime.fromisoformat("1970-01-01")
 WIDE = 1 << 31  # ids and versions from here on need 64 bits

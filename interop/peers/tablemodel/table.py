@@ -9,17 +9,17 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
-import options
-import readers
+from peers.tablemodel import options
+from peers.tablemodel import readers
 import tidemark
-from capture_rig import TIMEOUT
-from model import Age, Change, Row, State, Timeline, require
-from readers import EVERYTHING, FILTERS, Filter
-from servers import Servers
-from sources import EPOCH, SOURCES
+from peers.capture.rig import TIMEOUT
+from peers.tablemodel.model import Age, Change, Row, State, Timeline, require
+from peers.tablemodel.readers import EVERYTHING, FILTERS, Filter
+from peers.tablemodel.servers import Servers
+from peers.tablemodel.sources import EPOCH, SOURCES
 
 if TYPE_CHECKING:
-    from operations import Operation
+    from peers.tablemodel.operations import Operation
 
 COLUMNS = {
     "id": "int32", "region": "text", "seen": "timestamp", "seq": "int32", "amount": "float", "opens": "time", "size": "int32",

@@ -1,7 +1,7 @@
 // Command older runs older clients as interop peers: sarama, segmentio/kafka-go, and confluent-kafka-go with the
 // librdkafka 1.x that it includes. It is a module of its own, so that they can coexist with the newer ones.
 //
-//	older CLIENT jobs.json SERVER            carries out jobs: see peers/jobs.py
+//	older CLIENT jobs.json SERVER            carries out jobs: see peers/kafka/jobs.py
 //	older CLIENT group SERVER GROUP TOPIC    a member of a group: prints every value, commits, and leaves upon SIGTERM
 //
 // CLIENT is sarama-VERSION (of Kafka, such as 2.1.0), kafka-go, or librdkafka.

@@ -1,6 +1,6 @@
 """What the rules for single functions, operators and casts work with. They apply only with postgres_semantics.
 
-interop/peers/postgres_functions.py compares each one of PostgreSQL's catalog with ours, and fails where a rule is missing.
+interop/peers/postgres/functions.py compares each one of PostgreSQL's catalog with ours, and fails where a rule is missing.
 """
 
 import re

@@ -1,0 +1,192 @@
+"""Sends the same CREATE TABLE, INSERT and COPY FROM to the PostgreSQL listener and to a real PostgreSQL.
+
+$TEST_SEED chooses the input. The listener must store what PostgreSQL stores, and may refuse only unusual input.
+"""
+
+import os
+import random
+import sys
+import unittest
+from contextlib import closing
+from itertools import product
+from typing import Any
+
+import pandas as pd
+import psycopg
+import psycopg2
+import sqlalchemy
+from peers.capture.rig import Scene, hold_port
+from peers.postgres.values import COLUMNS, PIECES, VALUES, copy_out, text
+
+SEED = int(os.environ.get("TEST_SEED") or "1")
+FORMATS = ["", "(delimiter ';', null 'NULL')", "csv header", "(format csv, delimiter ';', quote '''', escape '\\', null 'a')"]
+EXTREMES = {
+    "timestamp": ["infinity", "-infinity", "4713-01-01 BC", "294246-12-31 23:59:59.999999", "1999-12-31 23:59:59.999999"],
+    "timestamp(0) with time zone": ["1969-12-31 23:59:59Z"],
+    "date": ["infinity", "-infinity", "4713-01-01 BC", "5874897-12-31"],
+    "numeric(38, 9)": ["0", "-0.000000001", "10000", "9" * 29 + ".999999999"],
+    "numeric(38, 0)": ["1e37", "-" + "9" * 38],
+    "real": ["-0", "NaN", "1e-45", "3.4028235e38"],
+    "interval": ["-1 years -2 mons +3 days -04:05:06.000007", "1000000 hours"],
+    "jsonb": ['{"é": [1.50, null]}'],
+    "timestamptz[]": ['{"2026-01-02 03:04:05.000006+07",NULL,infinity}', "{}"],
+    "numeric(9, 2)[]": ["{1.50,-0.01}"],
+    "bytea[]": ['{"\\\\x00ff",""}'],
+    "uuid[]": ["{" + "0" * 32 + "}"],
+}
+
+NUMBERS = ["1", " 1 ", "+1", "007", "-0", "1.0", "1.000", "1,000", "1.5", ".5", "5.", "1e3", "1e-400", "1e400", "40000", "0.00001"]
+NUMBERS += ["", "NA", "NaN", "inf", "5%", "-", "1-", "1_0", "16777217"]
+TIMES = ["2026-01-02", "2026-1-2", "2026-02-30", "01/02/2026", "26-01-02", "infinity", "0044-03-15 BC", "0000-01-01", "10:00", "24:00:00"]
+TIMES += [f"2026-07-01{clock}" for clock in ("T10:00", " 10:00:00Z", " 10:00+02", " 10:00:00-0330", " 10:00 UTC", " 10:00 UTC+3")]
+TIMES += ["2026-03-08 02:30:00", "2026-11-01 01:30:00", "2026-01-01 00:00:00.0000006", "1880-01-01 00:00:00-03:30:52"]
+SPELLINGS = {
+    ("smallint", "real", "float8", "numeric(9, 4)", "text"): NUMBERS,
+    ("date", "time", "timestamp", "timestamptz"): TIMES,
+    ("boolean",): ["t", "TRUE", " no ", "on", "2", ""],
+    ("interval",): ["5", "1 year 2 mons", "-1 days +02:00:00", "-1 days 02:00:00", "1:30", "100:00:00.5", "1 day 1.5 seconds"],
+    ("text[]", "int[]"): ["{}", "{ }", "{ 1 , null }", '{"1",}', "{,}", "{{1}}", "{1}}", '{"1"2}', "{a b}", "[1]", "{", '{"}'],
+    ("bytea", "uuid", "json"): ["", "\\x0", "\\x00FF", "a\\\\\\001", "0" * 32, "{"],
+}
+
+
+def copy_in(db: psycopg.Connection[Any], statement: str, data: bytes, piece: int = 1 << 16) -> None:
+    with db.cursor().copy(statement.encode()) as copy:
+        for at in range(0, len(data), piece):
+            copy.write(data[at : at + piece])
+
+
+class Writes(Scene):
+    def start(self, *flags: str) -> None:
+        port = hold_port(self.stack)
+        self.use_own_tidemark("--postgres-listen", f"127.0.0.1:{port}", *flags)
+        self.urls = [self.pg.url(self.name), f"postgres://ana@127.0.0.1:{port}/tidemark"]
+        self.theirs, self.ours = (self.stack.enter_context(psycopg.connect(url, autocommit=True)) for url in self.urls)
+        self.both("set time zone 'America/St_Johns'")
+
+    def both(self, statement: str, values: Any = None) -> None:
+        tags = [db.execute(statement.encode(), values).statusmessage for db in (self.theirs, self.ours)]
+        self.assertEqual(*tags)
+
+    def recreate(self, columns: str) -> None:
+        self.both("drop table if exists t")
+        self.both(f"create table t ({columns})")
+
+    def assert_same_rows(self) -> None:
+        for ours, theirs in zip(sorted(copy_out(self.ours, "t")), sorted(copy_out(self.theirs, "t")), strict=True):
+            self.assertEqual(ours, theirs, f"seed {SEED}")
+
+    def is_stored(self, statement: str, data: str | None = None) -> bool:
+        """Sends PostgreSQL what the listener has taken."""
+        for db in self.ours, self.theirs:
+            try:
+                if data is None:
+                    db.execute(statement.encode())
+                else:
+                    copy_in(db, statement, data.encode(), 3)
+            except (psycopg.DataError, psycopg.ProgrammingError) as error:
+                self.assertIs(db, self.ours, f"only PostgreSQL refuses {statement} {data!r}: {error}")
+                self.assertRegex(str(error), r"(?s)^(line|row) \d+: .*No row was stored$")
+                return False
+        return True
+
+    def test_what_drivers_and_postgres_write_is_stored_without_a_worker(self) -> None:
+        self.start("--sql=false")
+        r = random.Random(SEED)
+        rows = [[None if r.random() < 0.1 else value(r) for value in VALUES.values()] for _ in range(1500)]
+        for mark in "%t", "%s":
+            with self.subTest(mark):
+                self.recreate(COLUMNS)
+                marks = f"({', '.join([mark] * len(VALUES))})"
+                self.both(f"insert into t values {', '.join([marks] * len(rows))}", [value for row in rows for value in row])
+                self.assert_same_rows()
+        with self.subTest("literals"):
+            self.recreate(COLUMNS)
+            with closing(psycopg2.connect(self.urls[0])) as quoter:
+                self.both("insert into t values " + ", ".join(quoter.cursor().mogrify(marks, row).decode() for row in rows))
+            self.assert_same_rows()
+        for options in *FORMATS, "binary":
+            with self.subTest(options):
+                data = b"".join(copy_out(self.theirs, "t", options))
+                self.recreate(COLUMNS)
+                for db in self.theirs, self.ours:
+                    copy_in(db, f"copy t from stdin {options}", data, r.randrange(1, 9000))
+                self.assert_same_rows()
+
+    def test_extreme_values_are_the_same_in_text_and_binary(self) -> None:
+        self.start("--sql=false")
+        for (kind, values), options in product(EXTREMES.items(), ["", "binary"]):
+            with self.subTest(kind, options=options):
+                self.recreate(f"value {kind}")
+                self.both("set time zone 'UTC'")
+                self.theirs.execute(f"insert into t select unnest(%s::text[])::{kind}".encode(), [values])
+                copy_in(self.ours, f"copy t from stdin {options}", b"".join(copy_out(self.theirs, "t", options)))
+                self.assert_same_rows()
+
+    def test_a_binary_value_that_a_column_cannot_hold_is_refused(self) -> None:
+        self.start("--sql=false")
+        for kind, value in [
+            ("numeric(9, 2)", "1.005"), ("numeric(9, 2)", "'NaN'::numeric"), ("numeric(9, 2)", "1e131000"), ("time", "time '24:00'"),
+            ("timestamp", "timestamp '294276-01-01'"), ("timestamp(0)", "timestamp '2026-01-01 00:00:00.5'"), ("bigint", "1"),
+            ("int[]", "'[0:0]={1}'::int[]"), ("int[]", "'{{1},{2}}'::int[]"), ("int[]", "'{1.5}'::real[]"), ("text", "1"), ("json", "'{'::text"),
+        ]:
+            with self.subTest(kind, value=value), self.assertRaisesRegex(psycopg.DataError, "^row 1: .*No row was stored"):
+                self.recreate(f"value {kind}")
+                copy_in(self.ours, "copy t from stdin binary", b"".join(copy_out(self.theirs, f"(select {value})", "binary")))
+
+    def test_nulls_can_be_forced(self) -> None:
+        self.start("--sql=false")
+        self.recreate('a text, b text, "C" text, d text')
+        self.assertTrue(self.is_stored('copy t from stdin (format csv, force_null (b, d), force_not_null ("C", d))', ',,,\n"","","",""\n'))
+        self.assert_same_rows()
+
+    def test_random_lines_are_divided_as_in_postgres_or_refused(self) -> None:
+        self.start("--sql=false")
+        r = random.Random(SEED)
+        pieces = [*(piece for piece in PIECES if piece != "\r"), '"', '""', "\\x4", "\\101", "\\377", "\\0", "\\v", "\\u"]
+        for options, delimiter in zip(FORMATS, "\t;,;", strict=True):
+            self.recreate("a text, b text")
+            stored = 0
+            for _ in range(150):
+                lines = [delimiter.join("".join(r.choices(pieces, k=r.randrange(3))) for _ in "ab") for _ in range(2)]
+                stored += self.is_stored(f"copy t from stdin {options}", "\n".join(lines) + r.choice(["", "\n", "\n\\.\n"]))
+            self.assertGreater(stored, 20)
+            self.assert_same_rows()
+
+    def test_a_spelling_has_the_meaning_that_postgres_gives_it_or_is_refused(self) -> None:
+        self.start("--sql=false")
+        for kinds, spellings in SPELLINGS.items():
+            for kind in kinds:
+                self.recreate(f"written text, value {kind}")
+                for spelling in spellings:
+                    with self.subTest(kind, spelling=spelling):
+                        self.is_stored("copy t from stdin (format csv, quote '|')", f"|{spelling}|,|{spelling}|\n")
+                        constants = [f"'{spelling}'::{cast}" for cast in kinds if not cast.startswith("text")]
+                        if spelling.lstrip("-").replace(".", "").replace("e", "").isdigit():
+                            constants.append(spelling)
+                        for constant in constants:
+                            self.is_stored(f"insert into t values ($${constant}$$, {constant})")
+                with self.subTest(kind):
+                    self.assert_same_rows()
+
+    def test_pandas_creates_replaces_and_appends_with_its_default_batches(self) -> None:
+        self.start("--sql-python", sys.executable)
+        r = random.Random(SEED)
+        kinds = ["boolean", "bigint", "double precision", "date", "time", "timestamp"]
+        frame = pd.DataFrame({kind.title(): [VALUES[kind](r) for _ in range(1100)] for kind in kinds})
+        frame["note"] = [r.choice([None, text(r) + "x" * 5000]) for _ in frame.index]
+        frame["zoned"] = frame["Timestamp"].dt.tz_localize("UTC")
+        for driver, rows in ("psycopg2", frame), ("psycopg", frame.head(20)):  # which sends a statement for each row
+            self.both("drop table if exists t")
+            engines = [sqlalchemy.create_engine(f"postgresql+{driver}:{url.partition(':')[2]}", isolation_level="AUTOCOMMIT") for url in self.urls]
+            for part, mode, method in (rows[["note"]], "fail", None), (rows, "replace", None), (rows, "append", None), (frame, "append", "multi"):
+                with self.subTest(driver, mode=mode, method=method):
+                    self.assertEqual(*(part.to_sql("t", engine, if_exists=mode, method=method) for engine in engines))
+                    self.assert_same_rows()
+            self.assertRaisesRegex(ValueError, "already exists", rows.to_sql, "t", engines[1])
+            for engine in engines:
+                engine.dispose()
+
+
+if __name__ == "__main__":
+    unittest.main()
