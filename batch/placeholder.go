@@ -1,6 +1,6 @@
 package batch
 
-// IsEmptyControl reports whether the header is that of a control batch without a record. Compaction by Kafka, and by earlier
+// IsEmptyControl reports whether the header belongs to a control batch without a record. Compaction by Kafka, and by earlier
 // releases, may leave one of an expired marker. It means nothing, and aiokafka and kafka-python cannot read past it.
 func (h Header) IsEmptyControl() bool { return h.IsControl() && h.Count == 0 }
 

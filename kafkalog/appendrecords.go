@@ -25,7 +25,7 @@ type Record = batch.Record
 // and syncs. For compression, a producer id or a transaction, build a batch and call [Log.Append] and [Log.SyncTo].
 //
 // If ctx ends while the call waits for its turn, nothing is appended. Once its write has begun it waits for the device.
-// Other errors are those of Append, and those of SyncTo. After one of SyncTo, the records are in the log at the returned offsets but
+// Other errors come from Append and from SyncTo. After one of SyncTo, the records are in the log at the returned offsets but
 // may not be durable; if it matches [ErrTryAgain], repeat only SyncTo. It is an [ErrInvalidBatch] to pass no record, or one without a
 // key to a compacted log.
 func (l *Log) AppendRecords(ctx context.Context, o AppendOptions, records ...Record) (Appended, error) {

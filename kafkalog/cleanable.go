@@ -76,7 +76,7 @@ func (l *Log) cleanable(v *view, conf *Config, now, limit int64) (Cleanable, err
 }
 
 // RollIfOverdue rolls the active segment if its first batch is older than MaxCompactionLagMs, so that an idle log is compacted too.
-// Errors are those of [Log.Roll].
+// It returns the errors of [Log.Roll].
 func (l *Log) RollIfOverdue(now time.Time) error {
 	v := l.view.Load()
 	if v.active().size.Load() == 0 {

@@ -79,7 +79,7 @@ var (
 // Compact runs one pass, due or not: it keeps the latest committed record of each key in the segments that [Log.Cleanable]
 // measures, and removes aborted records, records without a key, and expired tombstones and markers. Offsets do not change.
 // No cleaned segment exceeds SegmentBytes, unless it holds a single batch.
-// Appends and reads continue meanwhile. Errors are those of the three steps, starting with [Log.PrepareCompaction].
+// Appends and reads continue meanwhile. It returns the errors of the three steps, starting with [Log.PrepareCompaction].
 func (l *Log) Compact(ctx context.Context, o CompactionOptions) (CompactionResult, error) {
 	job, err := l.PrepareCompaction(o)
 	if job == nil {
@@ -221,7 +221,7 @@ func (j *CompactionJob) end() {
 	j.log.compaction.Store(nil)
 }
 
-// stopCompaction aborts a build or waits for a swap. The writer's lock is held, so no job starts. The error is that of a swap
+// stopCompaction aborts a build or waits for a swap. The writer's lock is held, so no job starts. The error comes from a swap
 // that was left unfinished: until Open completes it, no segment may be removed or cut.
 func (l *Log) stopCompaction() error {
 	if j := l.compaction.Load(); j != nil {

@@ -10,7 +10,7 @@ import (
 // If that segment is active it is rolled, and if it has no later records it is dropped. Otherwise the job rewrites it, under any
 // cleanup policy, and is built and finished like a compaction. Batches that reach the log start do not change.
 //
-// The job is nil if there is nothing to rewrite. Errors are those of [Log.Roll], and [ErrInvalidArgument] while another job is out.
+// The job is nil if there is nothing to rewrite. It returns the errors of [Log.Roll], and [ErrInvalidArgument] while another job is out.
 func (l *Log) PrepareErasure() (*CompactionJob, error) {
 	j, err := l.claimErasure()
 	if j == nil {

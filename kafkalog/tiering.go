@@ -22,7 +22,7 @@ type SegmentExport struct {
 	Epochs []EpochEntry // that wrote the segment, the first one clipped to BaseOffset
 }
 
-// ActiveSegmentExport describes the active segment for local retention. Its fields are those of [SegmentExport].
+// ActiveSegmentExport describes the active segment for local retention. Its fields have the same meaning as in [SegmentExport].
 type ActiveSegmentExport struct {
 	BaseOffset, MaxTimestamp, LastModified, Size int64
 }

@@ -67,7 +67,7 @@ const (
 )
 
 // AbortedTxn is an aborted transaction: readers of committed records skip those of its producer from the first offset
-// up to the last, which is that of the marker. LastStableOffset is its value when the marker was written: no
+// up to the last, which is the offset of the marker. LastStableOffset is its value when the marker was written: no
 // transaction aborted later began below it.
 //
 //	struct {

@@ -32,7 +32,7 @@ func (s *limitedUploads) Create(ctx context.Context, key string) (Upload, error)
 	return &bufferedUpload{Upload: u, release: sync.OnceFunc(s.parts.leave)}, nil
 }
 
-// IsLimitedUpload is for drivers. It reports whether ctx is that of an upload under [LimitedUploads].
+// IsLimitedUpload is for drivers. It reports whether ctx belongs to an upload under [LimitedUploads].
 func IsLimitedUpload(ctx context.Context) bool { return ctx.Value(uploadLimitsKey{}) != nil }
 
 // SparePart is for drivers. With the context of Create it asks for one more buffer and call, to send a part while the next

@@ -80,7 +80,7 @@ func (c *Client) VerifyCapture(ctx context.Context, body protocol.VerifyCapture,
 	return capture, err
 }
 
-// awaitRequest also returns the capture if the error is that of stopped tables.
+// awaitRequest also returns the capture if the error is about stopped tables.
 func (c *Client) awaitRequest(ctx context.Context, asked *protocol.Capture, progress func(*protocol.Capture)) (*protocol.Capture, error) {
 	describe := func() (*protocol.Capture, error) { return c.DescribeCapture(ctx, asked.Name) }
 	isBusy := func(table protocol.CapturedTable) bool {

@@ -55,7 +55,7 @@ type Appended struct {
 	First, Last int64
 	// Committed is the time that the tablet assigned, in whole milliseconds. It never decreases along the log.
 	Committed time.Time
-	// Duplicate says that the append was a retry. The other fields are those of the first time.
+	// Duplicate says that the append was a retry. The other fields describe the original append.
 	Duplicate bool
 }
 

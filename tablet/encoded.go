@@ -29,7 +29,7 @@ type Header struct {
 	SchemaID int16
 	// AppendOnly says that the batch has no change types.
 	AppendOnly bool
-	// WriterID and BatchSequence are those of an idempotent writer, or both -1.
+	// WriterID and BatchSequence identify an idempotent writer, or both -1.
 	WriterID      int64
 	BatchSequence int32
 }

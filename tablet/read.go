@@ -41,13 +41,13 @@ type ReadOptions struct {
 
 // Batch is the rows of one append that lie in the range of a read.
 type Batch struct {
-	// Offset is that of the first row.
+	// Offset is the offset of the first row.
 	Offset int64
 	// Rows may share memory with the store's cache, so they must not be changed. They stay valid, and need not be released.
 	Rows arrow.RecordBatch
 	// Committed is [Appended.Committed].
 	Committed time.Time
-	// Header is that of the whole append, also if Rows is only a part of it.
+	// Header describes the whole append, also if Rows is only a part of it.
 	Header Header
 	// Encoded replaces Rows with [ReadOptions.Encoded], and belongs to the caller. It has the format that [Tablet.AppendEncoded] takes,
 	// without compression. If the batch was appended so, and no Columns are selected, it has the same CRC and the same bytes from there on.

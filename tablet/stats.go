@@ -11,7 +11,7 @@ type Stats struct {
 	// Requests counts the calls of the object store that have ended, also failed ones. It leaves out the retries inside a provider's SDK,
 	// and the parts of a large upload.
 	Requests int64
-	// BytesRead and BytesWritten are those of objects.
+	// BytesRead and BytesWritten count the bytes of objects.
 	BytesRead, BytesWritten int64
 	// BackgroundFailures counts the failed attempts of work that is retried without a call, such as compactions and polls.
 	// The logger gets their causes.

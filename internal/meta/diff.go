@@ -91,7 +91,7 @@ func identical[V comparable](a, b V) bool { return a == b }
 // unvisited is a part of a tree that a walk in key order has yet to reach: a whole subtree, or only the pair of a node.
 type unvisited[K cmp.Ordered, V any] struct {
 	node *treeNode[K, V]
-	// height is that of the subtree, or 0 for a pair.
+	// height is the height of the subtree, or 0 for a pair.
 	height int
 }
 

@@ -40,7 +40,7 @@ type Options struct {
 	Size int32
 	// Racks puts the nodes into the racks zone-1 to zone-3 in turn.
 	Racks bool
-	// FlightProtocol is that of [server.TidemarkOptions].
+	// FlightProtocol has the same meaning as in [server.TidemarkOptions].
 	FlightProtocol string
 	// Postgres gives each node a listener for PostgreSQL clients.
 	Postgres bool

@@ -10,7 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
-// The steps are those of docs/running-it/cluster.md.
+// The steps follow docs/running-it/cluster.md.
 func TestEmbeddedNodeBecomesThreeAndIsDrained(t *testing.T) {
 	f := prepare(t, Options{})
 	first := f.Nodes[0]

@@ -45,7 +45,7 @@ var zoneClients = []zoneClient{
 	{"kafkajs", (*fixture).runKafkaJS, true},
 }
 
-// peerArgs are those of the zones' programs in interop/peers.
+// peerArgs returns the arguments of the zones' programs in interop/peers.
 func (f *fixture) peerArgs(j zoneJob) []string {
 	mode := "consume"
 	if j.produces {
@@ -58,7 +58,9 @@ func (f *fixture) peerArgs(j zoneJob) []string {
 	return args
 }
 
-func (f *fixture) runJava(j zoneJob) { f.output(install.JavaProgram("kafka/Zones.java", f.peerArgs(j)...)) }
+func (f *fixture) runJava(j zoneJob) {
+	f.output(install.JavaProgram("kafka/Zones.java", f.peerArgs(j)...))
+}
 
 func (f *fixture) runSpring(j zoneJob) {
 	jvm := []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", install.Path("spring", "*"), install.Peer("kafka/SpringZones.java")}
@@ -71,7 +73,9 @@ func pythonClient(name string) func(*fixture, zoneJob) {
 	}
 }
 
-func (f *fixture) runKafkaJS(j zoneJob) { f.output(install.Node("kafka/kafkajs_zones.js", f.peerArgs(j)...)) }
+func (f *fixture) runKafkaJS(j zoneJob) {
+	f.output(install.Node("kafka/kafkajs_zones.js", f.peerArgs(j)...))
+}
 
 func (f *fixture) runKcat(j zoneJob) {
 	command := exec.CommandContext(f.ctx, "kcat", "-b", strings.Join(f.Addrs(), ","), "-t", j.topic, "-X", "client.id="+j.clientID)

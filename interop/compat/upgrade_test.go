@@ -44,7 +44,7 @@ var (
 
 // scenario describes a test in which a release writes data, and the current version opens it.
 type scenario struct {
-	// name is that of the recording.
+	// name is the name of the recording.
 	name string
 	// first and last are the releases that it applies to. An empty last means all later ones.
 	first, last string

@@ -28,7 +28,7 @@ const waitingView = "others"
 
 type releasedView struct {
 	name, plan, query string
-	// timeZone, unless empty, is that of the session which creates the view.
+	// timeZone, unless empty, is the time zone of the session which creates the view.
 	timeZone string
 	// outlives says that the view has rows, or totals of rows, that its source no longer has.
 	outlives bool

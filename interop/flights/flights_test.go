@@ -79,7 +79,9 @@ func (w workspace) run(c *exec.Cmd) []byte {
 	return out.Bytes()
 }
 
-func (w workspace) python(args ...string) []byte { return w.run(install.Python("tables/flights.py", args...)) }
+func (w workspace) python(args ...string) []byte {
+	return w.run(install.Python("tables/flights.py", args...))
+}
 
 func (w workspace) writeKillVerify() {
 	w.python("write")

@@ -15,7 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/interop/bench/driver"
 )
 
-// BenchmarkSQL times db.sql after a restart, beside DuckDB on local Parquet. CPU time is that of client and server. Run it with
+// BenchmarkSQL times db.sql after a restart, beside DuckDB on local Parquet. CPU time is the sum of client and server. Run it with
 // -benchtime 1x.
 func BenchmarkSQL(b *testing.B) {
 	b.Run("flights", func(b *testing.B) { measureSQL(b, newWorkspace(b), "flights") })

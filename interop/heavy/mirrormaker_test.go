@@ -42,7 +42,7 @@ func measureCopy(b *testing.B, target *server.Server, pids ...int) {
 	b.ReportMetric((harness.CPU(b, pids...)-cpuBefore).Seconds()/megabytes*1000, "cpu-s/GB")
 }
 
-// BenchmarkMirror copies one topic of Apache Kafka to Tidemark. The CPU time is that of the target and, if there is one, of
+// BenchmarkMirror copies one topic of Apache Kafka to Tidemark. The CPU time is the time of the target and, if there is one, of
 // MirrorMaker. Run it with -benchtime 1x.
 func BenchmarkMirror(b *testing.B) {
 	kafka := startMirrorSource(b, "1g")

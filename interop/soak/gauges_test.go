@@ -75,7 +75,7 @@ func (s *soak) eachObject(visit func(path string, info fs.FileInfo)) {
 	}))
 }
 
-// backupBytes returns the size of the metadata's state, which is that of a backup.
+// backupBytes returns the size of the metadata's state, which is the size of a backup.
 func (s *soak) backupBytes(source string) float64 {
 	file := filepath.Join(s.dir, "backup")
 	out, err := exec.CommandContext(s.ctx, s.binary, "backup", file, source).CombinedOutput()

@@ -15,7 +15,7 @@ type ScanCounters struct {
 	BucketsSkipped    int64 `json:"buckets_skipped,omitempty"`
 	// KeyRanges is the number of ranges of primary keys that were read instead of whole buckets.
 	KeyRanges int64 `json:"key_ranges,omitempty"`
-	// Files, row groups and columns are those of Parquet files.
+	// Files, row groups and columns refer to Parquet files.
 	Files            int64 `json:"files,omitempty"`
 	FilesSkipped     int64 `json:"files_skipped,omitempty"`
 	RowGroups        int64 `json:"row_groups,omitempty"`

@@ -196,7 +196,7 @@ type IngestionCounts struct {
 // IngestionMigration is a change of the table that Debezium captures, as its events show it. The source sends no events for the
 // values that a migration fills in or converts, so rows from before it can differ from the source's.
 type IngestionMigration struct {
-	// Partition and Offset are those of the first event after it.
+	// Partition and Offset locate the first event after it.
 	Partition int32 `json:"partition"`
 	Offset    int64 `json:"offset"`
 	// Added, Dropped and Retyped name columns. A renamed one is both dropped and added.
@@ -228,7 +228,7 @@ type RestPath struct {
 // IngestionPartition is the progress in one partition.
 type IngestionPartition struct {
 	Partition int32 `json:"partition"`
-	// Offset is the next to be stored. End is that of the committed records, or -1 if the partition is unavailable or has
+	// Offset is the next to be stored. End is the end of the committed records, or -1 if the partition is unavailable or has
 	// lost records.
 	Offset int64 `json:"offset"`
 	End    int64 `json:"end"`

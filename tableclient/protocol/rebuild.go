@@ -66,7 +66,7 @@ type RebuildIngestion struct {
 
 // Rebuild is the state of a table's rebuild.
 type Rebuild struct {
-	// Name and TableID are those of the table when the rebuild began.
+	// Name and TableID identify the table when the rebuild began.
 	Name    string `json:"name"`
 	TableID uint64 `json:"table_id"`
 	// Ingestion is set if the new table is filled from this ingestion's topic.

@@ -65,7 +65,7 @@ func ask(ctx context.Context, s Source) vote {
 // poll is one comparison. The machine's own vote is not among its votes, since that is read anew for each count.
 type poll struct {
 	votes []vote
-	// weight is that of the machine and all sources, whether they answer or not.
+	// weight is the total weight of the machine and all sources, whether they answer or not.
 	weight int
 	// unreachable counts the sources that may run and have not answered; down those that do not run.
 	unreachable, down int

@@ -96,7 +96,7 @@ func jksCertificates(data []byte, password string) ([]*x509.Certificate, error) 
 	return x509.ParseCertificates(der)
 }
 
-// withDigestOfNoPassword replaces the digest that ends a JKS file. It is that of the password, a fixed phrase and the content.
+// withDigestOfNoPassword replaces the digest that ends a JKS file. It is the hash of the password, a fixed phrase and the content.
 func withDigestOfNoPassword(data []byte) []byte {
 	content := data[:max(len(data)-sha1.Size, 0)]
 	digest := sha1.Sum(slices.Concat([]byte("Mighty Aphrodite"), content))

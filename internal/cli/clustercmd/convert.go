@@ -144,7 +144,7 @@ func (c *conversion) setTopicDefault(d topicconfig.Definition, synonym, value st
 	c.topicDefaults = append(c.topicDefaults, "  "+entry(d.Name, value))
 }
 
-// noteReplication asks for a metadata store if the settings are those of a cluster.
+// noteReplication asks for a metadata store if the settings describe a cluster.
 func (c *conversion) noteReplication(settings map[string]string) {
 	for _, name := range []string{"default.replication.factor", "min.insync.replicas"} {
 		n, _ := strconv.Atoi(strings.TrimSpace(settings[name])) // what is no number has its own comment

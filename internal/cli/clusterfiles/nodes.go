@@ -26,7 +26,7 @@ type node struct {
 	hasSixthPort bool
 }
 
-// ports are those of a node. etcd also takes the next one.
+// ports are the listening ports of a node. etcd also takes the next one.
 // postgres is 0 if the node has none.
 type ports struct{ kafka, flight, http, etcd, postgres int }
 

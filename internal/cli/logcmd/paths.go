@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
-// isDeleted reports whether a directory is that of a partition that is being deleted.
+// isDeleted reports whether a directory belongs to a partition that is being deleted.
 func isDeleted(dir string) bool {
 	name, err := logdir.ParseDirName(filepath.Base(dir))
 	return err == nil && name.Role == logdir.Delete

@@ -35,7 +35,7 @@ func Track(ctx context.Context) (context.Context, func() error) {
 	}
 }
 
-// Note records that the command may write to a directory, and to others that the same user needs. The owner is that of the first
+// Note records that the command may write to a directory, and to others that the same user needs. The owner is the owner of the first
 // of them that exists and is not root's. It is for the command's goroutine.
 func Note(ctx context.Context, dirs ...string) {
 	if ctx == nil { // a command that was not executed

@@ -9,7 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// logInterval is that of the lines of progress off a terminal.
+// logInterval is the time between two lines of progress when the output is not a terminal.
 const logInterval = 10 * time.Second
 
 // progress shows what a command waits for: in one line on a terminal, and elsewhere in a line now and then.

@@ -29,7 +29,7 @@ const bytePlanesDoc = "let the commands and the Go client write rows in about ha
 
 // Definition holds the flags that define a new table.
 type Definition struct {
-	// Flags are those of the command that belong to the definition.
+	// Flags are the flags of the command that belong to the definition.
 	Flags           *pflag.FlagSet
 	command         *cobra.Command
 	schema          string

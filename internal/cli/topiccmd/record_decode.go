@@ -18,7 +18,7 @@ import (
 
 var errNoObject = errors.New("a record is no JSON object with key, value, headers, timestamp and partition")
 
-// maxJSONDepth is that of encoding/json.
+// maxJSONDepth is the nesting limit of encoding/json.
 const maxJSONDepth = 10_000
 
 // field is a member of a record or a header.

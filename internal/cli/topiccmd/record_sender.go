@@ -29,7 +29,7 @@ type sender struct {
 	sent, acknowledged, refused int64
 	first                       int64 // number of the earliest record that failed
 	err                         error // of that record
-	// invalid counts, by partition, the records that failed with INVALID_RECORD. The first are those of the refused batch.
+	// invalid counts, by partition, the records that failed with INVALID_RECORD. The first of them were in the refused batch.
 	invalid map[int32]int32
 	culprit error // of the first record that the server named
 }

@@ -78,7 +78,7 @@ const lendingLimit = 8 << 20
 type lendingRig struct {
 	env  *Env
 	view cacheView
-	// usage is that of the process without the row cache.
+	// usage is the memory use of the process without the row cache.
 	usage memwatch.Usage
 }
 

@@ -104,7 +104,7 @@ func (b *buffer) prefetch(hashes []uint64) {
 	runtime.KeepAlive(sum)
 }
 
-// add copies entries, of which later ones replace earlier ones. hashes are those of their keys.
+// add copies entries, of which later ones replace earlier ones. hashes has the hash of each entry's key.
 func (b *buffer) add(entries []entry, hashes []uint64) {
 	for i, e := range entries {
 		if b.keys >= len(b.slots)*3/4 {

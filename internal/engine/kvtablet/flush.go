@@ -8,7 +8,7 @@ import (
 // flushKeys is how many keys a flush adds to the filter and the row cache at once.
 const flushKeys = 4096
 
-// addToBuffer needs r.applying. hashes are those of the keys.
+// addToBuffer needs r.applying. hashes has the hash of each entry's key.
 func (r *rowStore) addToBuffer(entries []entry, hashes []uint64) {
 	before := r.active.bytes()
 	r.active.add(entries, hashes)

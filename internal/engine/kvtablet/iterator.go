@@ -117,7 +117,7 @@ func (r *rowStore) currentRows() rowSource {
 	return rowSource{files: r.db.pebble, buffered: r.frozen.appendView(r.active.appendView(nil))}
 }
 
-// iterator reads the stored values of a [rowSource] in the order of their keys. Its methods are those of Pebble's, except
+// iterator reads the stored values of a [rowSource] in the order of their keys. Its methods work like Pebble's, except
 // that Next descends after SeekLT.
 type iterator struct {
 	files    *pebble.Iterator

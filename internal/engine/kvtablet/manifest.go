@@ -21,7 +21,7 @@ type manifest struct {
 	Version int `json:"v"`
 	// Offset is where replay starts. The files may hold later durable changes, which replay repeats.
 	Offset int64 `json:"offset"`
-	// LeaderEpoch is that of the only tablet that may replace the manifest.
+	// LeaderEpoch is the leader epoch of the only tablet that may replace the manifest.
 	LeaderEpoch int32     `json:"leader_epoch"`
 	Files       []file    `json:"files,omitempty"`
 	List        *fileList `json:"list,omitempty"`
@@ -67,7 +67,7 @@ type file struct {
 	Name string `json:"name"`
 	Size int64  `json:"size"`
 	CRC  uint32 `json:"crc32c"`
-	// TailCRC is that of the last chunkBytes of a longer table file, or 0. Without it, a file is read only once all of it has arrived.
+	// TailCRC is the checksum of the last chunkBytes of a longer table file, or 0. Without it, a file is read only once all of it has arrived.
 	TailCRC uint32 `json:"tail_crc32c,omitempty"`
 
 	content string

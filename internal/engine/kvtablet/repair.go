@@ -18,7 +18,7 @@ import (
 
 // Damage is a file of a snapshot that is missing or corrupt.
 type Damage struct {
-	// Key is that of the object, or of the manifest if that is what is wrong.
+	// Key is the store key of the object, or of the manifest if that is what is wrong.
 	Key     string
 	Problem string
 }
@@ -152,9 +152,9 @@ func (s *snapshotStore) checkLocalFiles(ctx context.Context, damage []Damage) er
 
 // Copy is the rows that a bucket had at an offset, from outside of its snapshot. It has no tombstones.
 type Copy struct {
-	// Offset is that of the first change that it lacks, which begins a batch.
+	// Offset is the offset of the first change that it lacks, which begins a batch.
 	Offset int64
-	// SchemaID is that of the rows.
+	// SchemaID is the schema version of the rows.
 	SchemaID int16
 	// Each passes all rows to use.
 	Each func(ctx context.Context, use func(arrow.RecordBatch) error) error

@@ -29,7 +29,7 @@ var ErrChanged = errors.New("a row has changed since it was read")
 type keyChange struct{ upserted, deleted bool }
 
 // withoutChanged returns a write that ignores the rows whose keys have changed so far, and whose condition begins after those changes.
-// entries and entryOf are those of distinctKeys.
+// entries and entryOf are the results of distinctKeys.
 func (c *changelog) withoutChanged(ctx context.Context, w Write, entries []entry, entryOf []int32) (Write, error) {
 	if w.Unchanged == nil {
 		return w, nil

@@ -16,7 +16,7 @@ type Appended struct {
 	First, Last int64
 	// Timestamp is the commit time in ms since 1970.
 	Timestamp int64
-	// Duplicate means that nothing was appended: the other fields are those of the first time.
+	// Duplicate means that nothing was appended: the other fields describe the original append.
 	Duplicate bool
 	// Overlap is set, with Duplicate, for a batch that does not begin after these stored positions of its source.
 	Overlap *arrowbatch.Source

@@ -90,7 +90,7 @@ type Tablet struct {
 	savedTrimmed trimmed   // what the last snapshot tells of it
 	turn         time.Time // from when a paced snapshot may be taken; zero if none is reserved
 
-	// sightings are never changed in place. savedSightings are those of the last snapshot.
+	// sightings are never changed in place. savedSightings are the sightings in the last snapshot.
 	sightings, savedSightings sightings
 
 	storedBytes atomic.Int64 // of the stored snapshot

@@ -172,7 +172,7 @@ func (r *Replica) dropEmptyEpoch() error {
 }
 
 // Truncate durably removes the records that diverge from the leader's log, in which epoch ended at end. It returns the new
-// log end. Errors are those of [Replica.Append].
+// log end. It returns the errors of [Replica.Append].
 func (r *Replica) Truncate(at Position, epoch int32, end int64) (int64, error) {
 	err := r.change(at, func() error {
 		if _, own := r.log.store.EndOffsetForEpoch(epoch); own >= 0 {
@@ -186,7 +186,7 @@ func (r *Replica) Truncate(at Position, epoch int32, end int64) (int64, error) {
 	return end, err
 }
 
-// Reset durably empties the log and restarts it at offset. Errors are those of [Replica.Append].
+// Reset durably empties the log and restarts it at offset. It returns the errors of [Replica.Append].
 func (r *Replica) Reset(at Position, offset int64) error {
 	return r.change(at, func() error {
 		if err := r.truncating(offset); err != nil {

@@ -57,7 +57,7 @@ func (r *Replica) protectCopies() {
 }
 
 // Continue must precede the [Replica.Append] of a response that has a [Read].Generation. Unless the log is a copy of that generation,
-// it durably empties the log and restarts it at the leader's log start; the caller then drops the response. Errors are those of
+// it durably empties the log and restarts it at the leader's log start; the caller then drops the response. It returns the errors of
 // [Replica.Append].
 //
 // The leader gives a generation only to a replica that lacks committed records. Releases before 0.10.0 could leave such a replica

@@ -88,7 +88,7 @@ func (l *Log) checkMirrorLocked(at MirrorPosition, state MirrorState) error {
 	return nil
 }
 
-// StartMirrorAt durably deletes all records of a log, and makes it begin at an offset above its end. Errors are those of
+// StartMirrorAt durably deletes all records of a log, and makes it begin at an offset above its end. It returns the errors of
 // [Log.AppendMirrored].
 func (l *Log) StartMirrorAt(at MirrorPosition, offset int64) error {
 	defer l.moved()
@@ -205,7 +205,7 @@ func (l *Log) copyMirrored(ctx context.Context, at MirrorPosition, state MirrorS
 }
 
 // LastBatch returns a copy of the batch that holds the offset before end, durable or not, or nil if the log no longer has
-// one. It may wait for the tier. Errors are those of [Log.Read].
+// one. It may wait for the tier. It returns the errors of [Log.Read].
 func (l *Log) LastBatch(ctx context.Context, end int64) (batch.Batch, error) {
 	if end <= l.Offsets().LogStart {
 		return nil, nil
@@ -228,7 +228,7 @@ func (l *Log) LastBatch(ctx context.Context, end int64) (batch.Batch, error) {
 
 // EndMirroring prepares a [Promoting] log for producers, and returns its end once all of it is committed. It aborts the open
 // transactions of the source, and clears the state of each producer whose id mayCollide with one of this cluster. Both are done with
-// abort markers, so that replicas and recovery agree. It may be repeated. Errors are those of [Log.AppendMirrored].
+// abort markers, so that replicas and recovery agree. It may be repeated. It returns the errors of [Log.AppendMirrored].
 func (l *Log) EndMirroring(ctx context.Context, mayCollide func(producerID int64) bool) (end int64, err error) {
 	l.appending.Lock()
 	at := MirrorPosition{LeaderEpoch: l.epoch.Load(), LogEnd: l.Offsets().LogEnd}

@@ -36,7 +36,7 @@ func (l *Log) moveRefusal() error {
 
 // ReadBatches returns copies of the batches from the one that holds offset from up to offset to: at least one, and otherwise
 // about maxBytes. Unlike [Log.Read] it does not stop at the high watermark or at records that are not due. It verifies the
-// checksums, and may wait for the tier. Errors are those of [Log.Read].
+// checksums, and may wait for the tier. It returns the errors of [Log.Read].
 func (l *Log) ReadBatches(ctx context.Context, from, to int64, maxBytes int) (batches []batch.Batch, err error) {
 	records, _, err := l.readForConsumer(ctx, from, to, ReadUncommitted, maxBytes)
 	if err != nil {
@@ -65,7 +65,7 @@ func (l *Log) ReadBatches(ctx context.Context, from, to int64, maxBytes int) (ba
 }
 
 // SegmentAge is [kafkalog.Log.SegmentAge] for a disk log: retention keeps the records up to end for at most retention.ms after
-// newestMs. For a segment that only the tier has, that is its largest timestamp. Errors are those of [Log.ReadBatches].
+// newestMs. For a segment that only the tier has, that is its largest timestamp. It returns the errors of [Log.ReadBatches].
 func (l *Log) SegmentAge(ctx context.Context, offset int64) (end, newestMs int64, err error) {
 	end, newestMs, err = l.disk.files().SegmentAge(offset)
 	if err != nil {

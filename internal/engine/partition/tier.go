@@ -116,7 +116,7 @@ func (l *diskLog) tierError(ctx context.Context, offset int64, err error) error 
 var ErrOffsetMoved = errors.New("the offset has moved to tiered storage")
 
 // SkipTiered durably empties a follower's log and restarts it at the end of the tier, with the leader's log start. If ctx
-// ends first, the store is read in the background and a later call finds the result. Errors are those of [Replica.Append].
+// ends first, the store is read in the background and a later call finds the result. It returns the errors of [Replica.Append].
 func (r *Replica) SkipTiered(ctx context.Context, at Position, logStart int64) error {
 	if !r.log.front.Config().RemoteStorageEnable { // the leader has newer settings
 		return ErrOffsetMoved

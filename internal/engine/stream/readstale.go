@@ -10,7 +10,7 @@ import (
 type staleness struct {
 	// below is the offset below which the log cache is ignored. Records end there in the cache and in objects.
 	below int64
-	// generation is that of the remembered readers that may continue.
+	// generation is the generation of the remembered readers that may continue.
 	generation uint64
 }
 

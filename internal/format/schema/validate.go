@@ -29,7 +29,7 @@ var (
 	errReferenceCycle = errors.New("the schema's references form a cycle")
 )
 
-// Validate returns the first rule of a JSON Schema that a value from jsonschema.UnmarshalJSON breaks. size is that of its text,
+// Validate returns the first rule of a JSON Schema that a value from jsonschema.UnmarshalJSON breaks. size is the length of its text,
 // and bounds the work. If ctx ends first, its error is returned.
 func (s *Schema) Validate(ctx context.Context, value any, size int) error {
 	if err := s.Opaque(); err != nil {

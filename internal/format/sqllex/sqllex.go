@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// Kind is that of a token.
+// Kind is the class of a token.
 type Kind uint8
 
 // The kinds of tokens.

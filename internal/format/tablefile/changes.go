@@ -40,7 +40,7 @@ func newChangeRules(target *arrow.Schema, key []string) *changeRules {
 
 // changeType returns the changelog's spelling of a change type. No text is an upsert.
 func changeType(text string) (string, error) {
-	switch strings.ToUpper(strings.TrimPrefix(strings.TrimSpace(text), "'")) { // the apostrophe is that of --escape-formulas
+	switch strings.ToUpper(strings.TrimPrefix(strings.TrimSpace(text), "'")) { // the apostrophe was added by --escape-formulas
 	case "+I", "+A", "I", "INSERT":
 		return "+I", nil
 	case "+U", "U", "UPDATE", "UPSERT", "":

@@ -152,7 +152,7 @@ func (s *Service) summary(view *meta.State, d *definition) (*protocol.Capture, e
 	switch {
 	case d.Paused:
 		c.State = protocol.CapturePaused
-	case c.Node == supervisor.NoOwner: // the status is that of its last owner
+	case c.Node == supervisor.NoOwner: // the status was reported by its last owner
 		c.State = protocol.CaptureFailing
 		c.Reason = tablejob.NoOwnerReason
 	case reported.Failure != "" && reported.Requested < asked.Count: // a client that waits must not get a failure from before its call

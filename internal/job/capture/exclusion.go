@@ -23,7 +23,7 @@ const leftOutText = " is left out, since it may have rows of the excluded table 
 
 // excludedTables is saved, so that a table stays out when it gets a name that no pattern excludes.
 type excludedTables struct {
-	// Identity is that of the database with these OIDs.
+	// Identity identifies the database that has these OIDs.
 	Identity string `json:"identity"`
 	// Relations has the OIDs that are excluded under each name.
 	Relations map[string][]uint32 `json:"relations,omitempty"`

@@ -84,7 +84,7 @@ func (pl *planner) throttled(rows int) int {
 	return rows
 }
 
-// planFormerRows needs only a marker, since the rows are those of the table that a rebuild replaces. A refill ends with a marker
+// planFormerRows needs only a marker, since the rows come from the table that a rebuild replaces. A refill ends with a marker
 // also for an empty table: the changes from before the migration, which need the defaults, precede it.
 func (pl *planner) planFormerRows(ctx context.Context, r *reading) error {
 	t, work := r.table, r.repair

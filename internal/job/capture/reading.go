@@ -51,7 +51,7 @@ type readResult struct {
 	err     error
 }
 
-// connectFailure is that of a connection for reading, which may be one too many. lostConnection has ended one.
+// connectFailure is the error from opening a connection for reading, which may be one too many. lostConnection has ended one.
 type (
 	connectFailure struct{ error }
 	lostConnection struct{ error }

@@ -28,7 +28,7 @@ type definition struct {
 	protocol.CaptureSpec
 	// Sealed is the encrypted password, or nil.
 	Sealed []byte `json:"sealed,omitempty"`
-	// Identity is that of the database that the tables come from.
+	// Identity identifies the database that the tables come from.
 	Identity        string `json:"identity"`
 	Slot            string `json:"slot"`
 	OwnsPublication bool   `json:"owns_publication,omitempty"`
@@ -65,14 +65,14 @@ type progress struct {
 	// Source is the id under which buckets keep their positions. Each history of the database has its own.
 	Source uint64 `json:"source"`
 	Lease  int64  `json:"lease"`
-	// Identity and Publication are those of the history.
+	// Identity and Publication name the database and the publication from which the captured changes came.
 	Identity    string `json:"identity"`
 	Publication uint32 `json:"publication"`
 	// Anchor is zero while a history has yet to begin.
 	Anchor anchor `json:"anchor,omitzero"`
 	// Released is the end of the WAL at the source's last clean shutdown, if everything before it was stored.
 	Released pgsource.LSN `json:"released,omitempty"`
-	// System and ServerVersion are those of the last session's server. System differs from Identity after pg_upgrade.
+	// System and ServerVersion describe the last session's server. System differs from Identity after pg_upgrade.
 	System        string `json:"system,omitempty"`
 	ServerVersion int    `json:"server_version,omitempty"`
 	// Checked is the last transaction that was stored before the catalog was checked.
@@ -81,7 +81,7 @@ type progress struct {
 	Unseen []uint32 `json:"unseen,omitempty"`
 	// Horizon is from before a check of the catalog that the tables' states include.
 	Horizon pgsource.Horizon `json:"horizon,omitempty"`
-	// Endpoint and Timeline are those of the last session's server. FailedOverIn is the generation of the definition in which only the
+	// Endpoint and Timeline describe the last session's server. FailedOverIn is the generation of the definition in which only the
 	// timeline has changed, or 0.
 	Endpoint     string `json:"endpoint,omitempty"`
 	Timeline     int32  `json:"timeline,omitempty"`
@@ -104,7 +104,7 @@ type tableState struct {
 	Origin string `json:"origin"`
 	// IsClaimed is set before the table is created: a table of the name is then the capture's.
 	IsClaimed bool `json:"claimed,omitempty"`
-	// Shape is that of the version SchemaID of the table TableID. It is nil until there is a table.
+	// Shape describes the version SchemaID of the table TableID. It is nil until there is a table.
 	Shape    *shape       `json:"shape,omitempty"`
 	TableID  meta.TableID `json:"table_id,omitempty"`
 	SchemaID int16        `json:"schema_id,omitempty"`

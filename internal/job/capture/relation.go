@@ -32,7 +32,7 @@ type mapping struct {
 	positions []int
 	fixed     [][]byte
 	enums     []enumField
-	// isExact says that the description is that of the catalog, and agrees that its rows can be stored. Others are left to a repair.
+	// isExact says that the description matches the catalog, and agrees that its rows can be stored. Others are left to a repair.
 	isExact, agrees bool
 	// mayHideChange marks an exact one that a change of the catalog could have caused all the same.
 	mayHideChange bool
@@ -143,7 +143,7 @@ func newMapping(r *relation, s *shape, l *layout, defaults map[int16][]byte) *ma
 	return m
 }
 
-// add reports whether the stream's values are those of a column.
+// add reports whether the stream's values belong to a column.
 func (m *mapping) add(c pgsource.Column, sent *pglogrepl.RelationMessageColumn, at int) bool {
 	field := m.layout.schema.FieldIndices(c.Name)[0]
 	m.positions[field] = at

@@ -18,7 +18,7 @@ const (
 	checkInterval = 5 * time.Second
 	// busyCheckInterval applies while a repair has progress to show.
 	busyCheckInterval = time.Second
-	// heartbeatInterval is that of the markers that let the slot advance while only other tables or databases are written.
+	// heartbeatInterval is the time between the markers that let the slot advance while only other tables or databases are written.
 	heartbeatInterval = 10 * time.Second
 )
 

@@ -23,7 +23,7 @@ type shape struct {
 	Matched map[int16]string `json:"matched,omitempty"`
 	// Aliases are former names of the table, and those of related ones, whose patterns of columns apply to it.
 	Aliases []string `json:"aliases,omitempty"`
-	// Stamp and ViaRoot are those of the publication.
+	// Stamp and ViaRoot describe the publication.
 	Stamp   string `json:"stamp"`
 	ViaRoot bool   `json:"via_root,omitempty"`
 }

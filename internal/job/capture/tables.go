@@ -189,7 +189,7 @@ func (s *tableSet) areTargetsCurrent(view *meta.State) bool {
 	return true
 }
 
-// isCurrent reports whether the table with the name, and a staged one, are those of the state.
+// isCurrent reports whether the table with the name, and a staged one, are still the tables that the state names.
 func (t *tableState) isCurrent(view *meta.State) bool {
 	live := t.live()
 	stored, exists := view.Table(t.Name)

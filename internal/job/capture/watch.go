@@ -15,7 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
 
-// rereadInterval is that of reading a catalog whose digest is the same, for the rights of roles and the estimates.
+// rereadInterval is the time between reads of a catalog whose digest has not changed, for the rights of roles and the estimates.
 const rereadInterval = time.Minute
 
 // concurrentAlignments lets new tables share the saves of the metadata, and the passes over all tables that follow each change of it.
@@ -35,7 +35,7 @@ type catalogWatcher struct {
 	store    *progressStore
 	aligner  *aligner
 
-	// digest is that of the catalog when it was last read, or "".
+	// digest is the hash of the catalog when it was last read, or "".
 	digest string
 	readAt time.Time
 	// horizon is from before the last check.

@@ -43,10 +43,10 @@ type worker struct {
 	hasStreamed  atomic.Bool
 	changed      chan struct{}
 	slot         atomic.Pointer[slotReport]
-	// servers are those of the latest session, and leftSlots has warnings about the other hosts.
+	// servers are the servers of the latest session, and leftSlots has warnings about the other hosts.
 	servers   atomic.Pointer[pgsource.Servers]
 	leftSlots atomic.Pointer[[]string]
-	// stream is that of the latest session. askedAt is nil unless watchSource waits for an answer.
+	// stream is the replication stream of the latest session. askedAt is nil unless watchSource waits for an answer.
 	stream  atomic.Pointer[pgsource.Replication]
 	askedAt atomic.Pointer[time.Time]
 	// endSession ends the latest session, with its argument as the failure.

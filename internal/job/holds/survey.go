@@ -28,7 +28,7 @@ type backlog struct {
 	jobBytes map[job]int64
 }
 
-// Logs are those of a node.
+// Logs gives access to the logs of a node.
 type Logs struct {
 	Topics *topicview.Catalog
 	Tables *tablecatalog.Catalog

@@ -84,7 +84,7 @@ func (ws *Waits) checkNotStopped(d *definition) error {
 	switch {
 	case d.Paused:
 		return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is paused")
-	case len(d.Lost) > 0: // its positions are those of the lost records
+	case len(d.Lost) > 0: // its positions refer to the lost records
 		return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is failing, since the topic has lost records; %s", seeDescribe)
 	case d.TableID != 0 && ws.definitions.tableOf(d) == nil:
 		return tableservice.Errorf(tableservice.Unavailable, "the ingestion of the topic is failing, since its table was dropped; %s", seeDescribe)

@@ -139,7 +139,7 @@ type progress struct {
 	// RestPaths and Misfits are replaced, never changed in place.
 	RestPaths []protocol.RestPath `json:"rest_paths,omitempty"`
 	Misfits   []convert.Misfits   `json:"misfits,omitempty"`
-	// SourceColumns are those of the latest Debezium event, and Migrations their latest changes. Both are replaced likewise.
+	// SourceColumns are the columns of the latest Debezium event, and Migrations their latest changes. Both are replaced likewise.
 	SourceColumns []convert.SourceColumn        `json:"source_columns,omitempty"`
 	Migrations    []protocol.IngestionMigration `json:"migrations,omitempty"`
 	// DecimalTexts has the paths of the text fields to which Debezium sends decimals. A schema need not say so. It is replaced likewise.

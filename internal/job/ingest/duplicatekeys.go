@@ -26,7 +26,7 @@ type sharedKey struct {
 	left bool
 }
 
-// sharedKeys are those of the transaction that a partition is in.
+// sharedKeys are the keys that two rows share in the transaction that a partition is in.
 type sharedKeys struct {
 	transaction string
 	keys        map[string]sharedKey

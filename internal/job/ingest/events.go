@@ -29,7 +29,7 @@ type eventHistory struct {
 	shared     sharedByPartition
 	// comparesPartitions means that a key's events can come from several partitions.
 	comparesPartitions bool
-	// repartitionedMs is that of the progress.
+	// repartitionedMs is a copy of the progress's RepartitionedMs.
 	repartitionedMs int64
 }
 

@@ -115,7 +115,7 @@ func (f *follower) storeGroup(ctx context.Context, g group) (again []group, err 
 	return f.storeBatch(ctx, g.records, p.table, p.batch, commit)
 }
 
-// withholdUnsafe takes the rows out of a plan's batch that fit, but must not be stored. Its result is that of [run.checkEvents].
+// withholdUnsafe takes the rows out of a plan's batch that fit, but must not be stored. Its result is the result of [run.checkEvents].
 func (f *follower) withholdUnsafe(ctx context.Context, records []convert.Record, p plan) (commit func(), err error) {
 	err = withhold(p.batch, func(index int32) error {
 		if f.wasRejected(&records[index]) {

@@ -18,7 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// mergingPart is that of the job under which a merger fails.
+// mergingPart names the part of the job under which a merger fails.
 const mergingPart = "reading the partitions in their order"
 
 // merger reads all partitions of a topic, and queues their records in the order of their timestamps.

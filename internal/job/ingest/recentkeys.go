@@ -70,7 +70,7 @@ func (c lastChange) outdates(next lastChange) bool {
 	case next.order == none || c.order == none:
 		return next.timeMs < c.timeMs
 	}
-	// The time of a snapshot's row is that of its reading, so the log's position has to agree.
+	// The time of a snapshot's row is when it was read, so the log's position has to agree.
 	position := next.order
 	position.TimeMs = c.order.TimeMs
 	return next.order.Before(c.order) && !c.order.Before(position)

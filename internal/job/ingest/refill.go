@@ -116,7 +116,7 @@ func (rf *Refills) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Ta
 	switch {
 	case len(r.current.Lost) > 0 && !refill.AllowLoss:
 		return result, &rebuild.StopError{Reason: r.current.describeLoss()}
-	case r.next == nil || r.next.TableID != staged.ID: // the latter is that of an earlier rebuild, which is removing itself
+	case r.next == nil || r.next.TableID != staged.ID: // the latter belongs to an earlier rebuild, which is removing itself
 		return result, nil
 	}
 	current, err := rf.progresses.of(r.current)

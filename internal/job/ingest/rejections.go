@@ -19,7 +19,7 @@ const maxRejections = 250_000
 
 var errManyRejections = errors.New("there are too many errors to tell whether its row is current; replay or delete them")
 
-// place is that of a record among all of its topic.
+// place is the position of a record among all of its topic.
 type place struct {
 	partition int32
 	offset    int64

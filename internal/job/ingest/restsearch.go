@@ -56,7 +56,7 @@ type restBasis struct {
 
 // restSearch is the state of one table. Columns are field ids, and maps and slices are never changed in place.
 type restSearch struct {
-	// basis, misfits and lacking are those of the last search that has succeeded.
+	// basis, misfits and lacking come from the last search that has succeeded.
 	basis   restBasis
 	misfits map[int32]int64
 	lacking []int32

@@ -18,7 +18,7 @@ type tracker struct {
 	loaded   bool
 	progress progress
 	ends     map[int32]int64
-	// acknowledged is that of the last [backlog].
+	// acknowledged is the field of that name in the last [backlog].
 	acknowledged []int64
 	// inherited is the failure of an earlier worker. It lasts while stalledAt has the position of a partition.
 	inherited string

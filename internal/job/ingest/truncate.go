@@ -21,7 +21,7 @@ type truncation struct {
 	Order convert.Order `json:"order"`
 	// Run is the source before the first truncation, so that a record which is read again keeps its row in the errors table.
 	Run uint64 `json:"run"`
-	// Filter picks the rows to delete, and is empty for all. TimeMs is that of soft deletes.
+	// Filter picks the rows to delete, and is empty for all. TimeMs is the time that soft deletes store.
 	Filter string `json:"filter,omitempty"`
 	TimeMs int64  `json:"time_ms,omitempty"`
 	// Pending is set until the rows are deleted.

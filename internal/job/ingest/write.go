@@ -32,7 +32,7 @@ type write struct {
 	batch   *convert.Batch
 	// index has the record of each row, in ascending order.
 	index []int32
-	// times is that of [run.commitTimes].
+	// times is the result of [run.commitTimes].
 	times []int64
 	// unread is nil unless the rows are replayed. It returns their UnchangedSince for a bucket.
 	unread func(routing.Target) *int64
@@ -126,7 +126,7 @@ func (w *write) rowsOf(record int32) int {
 	return end - first
 }
 
-// send cuts rows into the batches that any writer would store, and at each new commit time. Its result is that of AppendSourced.
+// send cuts rows into the batches that any writer would store, and at each new commit time. Its result is the result of AppendSourced.
 func (w *write) send(ctx context.Context, b bucketRows) (overlap *arrowbatch.Source, err error) {
 	messages, err := routing.New(w.table.Options).Split(b.rows, b.rows.Schema())
 	if err != nil {

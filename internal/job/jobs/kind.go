@@ -68,7 +68,7 @@ func (a Assignment) runsOn(node int32) bool { return !a.Idle && (a.OnAllNodes ||
 // Description is what the metadata says about a job, and what the caller may know of it.
 type Description struct {
 	Name string
-	// Topic is that of [jobapi.Job].
+	// Topic has the same meaning as in [jobapi.Job].
 	Topic string
 	// Table, unless it is 0, makes the job fail while that table is offline.
 	Table meta.TableID

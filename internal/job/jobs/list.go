@@ -176,7 +176,7 @@ func (l *Lister) measureUpstream(ctx context.Context, defined []definedJob) map[
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	measured := make([]jobapi.Status, len(ids))
-	_ = parallel.Each(ctx, len(ids), concurrentMeasurements, func(i int) { // the error is that of ctx
+	_ = parallel.Each(ctx, len(ids), concurrentMeasurements, func(i int) { // the error comes from ctx
 		measured[i] = l.tables.Upstream(ctx, sources[i])
 	})
 	byID := map[string]jobapi.Status{}
@@ -358,7 +358,7 @@ func (l *Lister) observe(ctx context.Context, defined []definedJob, problemsOnly
 	}
 	ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), measureTimeout)
 	defer cancel()
-	_ = parallel.Each(ctx, len(measurements), concurrentMeasurements, func(i int) { // the error is that of ctx
+	_ = parallel.Each(ctx, len(measurements), concurrentMeasurements, func(i int) { // the error comes from ctx
 		measurements[i].result = measurements[i].measure(ctx)
 	})
 	for _, m := range measurements {

@@ -137,7 +137,7 @@ type RefillProgress struct {
 	Sources []uint64
 	// Failure says why the refill makes no progress.
 	Failure string
-	// State is set if the Failure does not pass by itself. It is that of the rebuild as a job.
+	// State is set if the Failure does not pass by itself. It is the state of the rebuild as a job.
 	State jobapi.State
 }
 

@@ -24,7 +24,7 @@ const (
 type newKey struct {
 	encoded []byte // valid during the call
 	hash    uint64
-	// position is that of the row in the batch that was read.
+	// position is the index of the row in the batch that was read.
 	position int32
 	// rank returns that of the row under the plan's [keepRule]. It ends in the old primary key, and is valid during the call.
 	rank func() []byte

@@ -18,7 +18,7 @@ type Plan struct {
 	Shape protocol.Reshape
 	// Refill is nil if the rows are copied from Table.
 	Refill *Refill
-	// Schema and Options are those of the new table.
+	// Schema and Options describe the new table.
 	Schema  *arrow.Schema
 	Options protocol.Options
 	// ChangesRows is set for an UPDATE, DELETE or MERGE on a log.

@@ -16,7 +16,7 @@ import (
 
 const setAsideNote = "a capture of release 0.5.0 set this table aside; it stays until it is dropped, or its successor is dropped or purged"
 
-// isSetAside reports whether a record is that of such a table. Every rebuild has a source.
+// isSetAside reports whether a record describes such a table. Every rebuild has a source.
 func (r *record) isSetAside() bool { return r.State == protocol.RebuildDone && r.Source == 0 }
 
 // keepForGood uses an expiry that is never reached, which also holds on nodes of release 0.6.0. That release stored one of seven days.

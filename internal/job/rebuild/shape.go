@@ -30,7 +30,7 @@ type plan struct {
 	// keepsRecordKeys is set if consumers of the changelog know each row by the same key as before.
 	keepsRecordKeys bool
 	where           *rowFilter
-	// keepRule is that of the reshape if rows can have the same new key, and otherwise nil.
+	// keepRule is the rule of the reshape if rows can have the same new key, and otherwise nil.
 	keepRule *keepRule
 	// restChanges is set by the callers that convert rows, since it needs the table's earlier versions.
 	restChanges tableservice.RestChanges

@@ -231,7 +231,7 @@ func (n numberedRows) after(stored *arrowbatch.Source) (numberedRows, error) {
 	return n.filter(func(row int) bool { return n.origins[row].number >= next[int32(n.origins[row].from.stream)] })
 }
 
-// send cuts rows into the batches that any writer would store, and at each new time. Its result is that of AppendSourced.
+// send cuts rows into the batches that any writer would store, and at each new time. Its result is the result of AppendSourced.
 func (a *attempt) send(ctx context.Context, to routing.Target, all numberedRows) (*arrowbatch.Source, error) {
 	messages, err := routing.New(a.staged.Options).Split(all.rows, all.rows.Schema())
 	if err != nil {

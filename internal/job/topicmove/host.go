@@ -34,7 +34,7 @@ type Options struct {
 	Meta    *meta.Log
 	Catalog *topicview.Catalog
 
-	// Partition is that of broker.Backend.
+	// Partition works like the method of that name in broker.Backend.
 	Partition func(id meta.TopicID, index int32) (*partition.Log, error)
 	// Tablet waits for a bucket of this node to open. If it is open, it is returned even though ctx has ended.
 	Tablet func(ctx context.Context, id meta.BucketID) (*logtablet.Tablet, error)

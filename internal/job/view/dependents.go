@@ -72,7 +72,7 @@ func (dp *Dependents) Query(id meta.TableID) string {
 	return d.text()
 }
 
-// purgingKey is that of a context's value with the names of the tables whose purges wait for the present one. Through former
+// purgingKey is the key of a context's value with the names of the tables whose purges wait for the present one. Through former
 // sources, views can form a cycle.
 type purgingKey struct{}
 

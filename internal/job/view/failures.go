@@ -34,7 +34,7 @@ type Failures struct {
 	ByTable  map[meta.TableID]Failure `json:"by_table"`
 }
 
-// Failure is that of a view's last attempt at a round.
+// Failure describes the failure of a view's last attempt at a round.
 type Failure struct {
 	Reason  string `json:"reason"`
 	Attempt int64  `json:"attempt"`

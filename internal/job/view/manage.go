@@ -134,7 +134,7 @@ func (s *Service) CreateAsWritten(ctx context.Context, spec protocol.ViewSpec, w
 type editedView struct {
 	table *tablecatalog.Table
 	def   *definition
-	// next is that of the view which is being built beside it, or nil. It is paused and resumed too.
+	// next is the definition of the view which is being built beside it, or nil. It is paused and resumed too.
 	next *definition
 }
 

@@ -61,7 +61,7 @@ type request struct {
 	Tables moment `json:"tables"`
 	// Readers has each view between those tables and the requester, with the ones that it reads.
 	Readers map[string][]string `json:"readers"`
-	// Rounds is that of the requester's checkpoint. Its next round ends the request.
+	// Rounds is the number of rounds in the requester's checkpoint. Its next round ends the request.
 	Rounds int64 `json:"rounds"`
 	// Ms is when it was made. The oldest request is served first.
 	Ms int64 `json:"ms"`

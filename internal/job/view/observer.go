@@ -21,7 +21,7 @@ type observed struct {
 	position
 	// isOpen says that a bucket can get rows without a change of the metadata.
 	isOpen bool
-	// For a view, inputs is what it has read at the position, and snapshots are those of its checkpoint.
+	// For a view, inputs is what it has read at the position, and snapshots are the snapshots of its checkpoint.
 	inputs    moment
 	snapshots []snapshot
 }

@@ -40,7 +40,7 @@ type definition struct {
 	// Dialect belongs to the SQL workers, and has the settings with which the written query is translated. It is nil if a release
 	// before 0.9.0 has stored the definition.
 	Dialect json.RawMessage `json:"dialect,omitempty"`
-	// FormerSources are those of earlier definitions. Their rows may still be in the replaced table, and in the views that read this one.
+	// FormerSources are the source ids of earlier definitions. Their rows may still be in the replaced table, and in the views that read this one.
 	FormerSources []string `json:"former_sources,omitempty"`
 	// NullKeys makes the plan take a key that allows null in the columns which tell rows apart.
 	NullKeys bool `json:"null_keys,omitempty"`
@@ -55,7 +55,7 @@ type definition struct {
 	// that it has acted on.
 	Repairs int `json:"repairs,omitempty"`
 	Skips   int `json:"skips,omitempty"`
-	// DroppedPartitions are those of logs that a user has dropped, which the view must not take as expired.
+	// DroppedPartitions are the partitions of logs that a user has dropped, which the view must not take as expired.
 	DroppedPartitions []partitionID `json:"dropped_partitions,omitempty"`
 
 	table meta.TableID

@@ -35,7 +35,7 @@ type Refills struct {
 
 // replacement is a planned definition for a view.
 type replacement struct {
-	// table is that of the view.
+	// table is the table that holds the view's rows.
 	table *tablecatalog.Table
 	// base is what def was made from: the view, or the one that is being built beside it.
 	base   editedView

@@ -51,11 +51,11 @@ type worker struct {
 	completeAt time.Time
 	// isReplaced is set once the view cannot go on, and another is being built beside it.
 	isReplaced bool
-	// attemptNumber is that of the present attempt, and requestedIn that of the one which stored the view's request.
+	// attemptNumber numbers the present attempt, and requestedIn is the number of the attempt which stored the view's request.
 	attemptNumber, requestedIn int64
 	// failedRequests has the version of each requester's last request at which a round failed. Later offsets may have mended the cause.
 	failedRequests map[meta.TableID]uint64
-	// failure is that of the last attempt, if only a user can end it. It stands while the view waits for its sources.
+	// failure is the error of the last attempt, if only a user can end it. It stands while the view waits for its sources.
 	failure error
 	// pacedMs is when the view last began a round after its interval.
 	pacedMs int64

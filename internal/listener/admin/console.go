@@ -11,7 +11,7 @@ import (
 
 // Admission says who may use the console and the APIs: callers who have logged in, and others only as Local and Hosts allow.
 type Admission struct {
-	// Authenticator is that of [Options].
+	// Authenticator has the same meaning as in [Options].
 	Authenticator Authenticator
 	// Local admits callers on this machine who use a loopback name and no proxy.
 	Local bool

@@ -11,7 +11,7 @@ import (
 
 // # AddOffsetsToTxn (25): versions 0-4
 //
-// Adds a group's partition of __consumer_offsets to a transaction. Errors are those of AddPartitionsToTxn.
+// Adds a group's partition of __consumer_offsets to a transaction. It returns the errors of AddPartitionsToTxn.
 //
 //	v2  PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH
 //	v3  flexible

@@ -51,7 +51,7 @@ type Backend struct {
 	Rebuilds   *rebuild.Service
 	Jobs       *jobs.Lister
 	Tokens     *tokens.Service
-	// FlightProtocol is that of the Flight listener for clients.
+	// FlightProtocol is the security protocol of the Flight listener for clients.
 	FlightProtocol auth.Protocol
 	// DialPeer connects to another node.
 	DialPeer func(ctx context.Context, node int32, address string) (net.Conn, error)

@@ -23,7 +23,7 @@ const (
 	usesKafka  traits = 1 << iota
 	readsData         // counts against maxReaders
 	unbounded         // has no time limit
-	namesTable        // whose rights are those of another if it belongs to a rebuild
+	namesTable        // which has the rights of another table if it belongs to a rebuild
 )
 
 var routes = []route{

@@ -31,7 +31,7 @@ import (
 )
 
 const (
-	// clientID is that of all requests, for quotas.
+	// clientID is the client id of all requests, for quotas.
 	clientID = "http"
 	// writeTimeout bounds each write of an answer.
 	writeTimeout = 30 * time.Second
@@ -130,7 +130,7 @@ type request struct {
 	// body is from Options.Buffers, and records from recordLists. Both are returned when the request ends.
 	body    []byte
 	records *[]produce.Record
-	// status is that of the answer, once it has begun.
+	// status is the HTTP status of the answer, once it has begun.
 	status int
 }
 

@@ -13,7 +13,7 @@ import (
 
 const (
 	jsonSpace = " \t\r\n"
-	// maxJSONDepth is that of encoding/json.
+	// maxJSONDepth is the nesting limit of encoding/json.
 	maxJSONDepth = 10_000
 )
 

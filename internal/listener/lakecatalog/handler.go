@@ -31,7 +31,7 @@ type Options struct {
 	CountLoad func(late bool)
 	// Now is the clock by which snapshots are dated.
 	Now func() time.Time
-	// StoreURL is that of the object store. Engines are told its endpoint and region, never the node's credentials.
+	// StoreURL is the address of the object store. Engines are told its endpoint and region, never the node's credentials.
 	StoreURL string
 	// Vendor may be nil.
 	Vendor Vendor

@@ -30,7 +30,7 @@ func (c *call) getConfig() (any, error) {
 	return configDocument{settings.Compatibility, *settings.Normalize}, nil
 }
 
-// unsupportedSettings are those of Confluent's registry that would change nothing here.
+// unsupportedSettings are the settings of Confluent's registry that would change nothing here.
 var unsupportedSettings = []string{
 	"alias", "compatibilityGroup", "compatibilityPolicy", "validateFields", "validateRules",
 	"defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet",

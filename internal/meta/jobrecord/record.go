@@ -22,7 +22,7 @@ const (
 // Record is embedded as the first field of a document whose format has a version.
 type Record struct {
 	FormatVersion format `json:"v"`
-	// Version is that of the key when the document was loaded or saved, or 0 if it is not stored yet.
+	// Version is the version of the key when the document was loaded or saved, or 0 if it is not stored yet.
 	Version uint64 `json:"-"`
 }
 

@@ -22,7 +22,7 @@ const (
 // Move is the record of a topic that is being moved. [meta.MoveTopic] removes it.
 type Move struct {
 	Topic meta.TopicID `json:"-"`
-	// Version is that of the stored record, or 0.
+	// Version is the version of the stored record, or 0.
 	Version uint64 `json:"-"`
 	// Fenced stops appends, so that the copy can reach the end of every partition.
 	Fenced bool `json:"fenced,omitempty"`

@@ -26,7 +26,7 @@ const (
 	partitionsPerEntry = 64
 )
 
-// State is the state of one topic. The zero value is that of a disk topic, and of an object topic from before release 0.5.0.
+// State is the state of one topic. The zero value stands for a disk topic, and for an object topic from before release 0.5.0.
 type State struct {
 	// Replicas is the replication factor that was asked for: how many nodes a partition lists. 0 is unknown.
 	Replicas int16

@@ -19,7 +19,7 @@ type Abilities struct {
 // AbilityReport is what a process stores about itself. It names the process, and does not count for a later one.
 type AbilityReport struct {
 	Abilities
-	// BrokerEpoch is that of the process. Until it has one, it gives NodeEpoch, which may change while it runs.
+	// BrokerEpoch is the broker epoch of the process. Until it has one, it gives NodeEpoch, which may change while it runs.
 	BrokerEpoch uint64 `json:"broker_epoch,omitempty"`
 	NodeEpoch   int64  `json:"node_epoch,omitempty"`
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // A leader leaves two offsets in the assignment for its successors. Each is an entry of LogEnds under a number that no node has, so
-// the format is that of earlier releases. Those ignore the entries, and drop them at an election.
+// the format is the same as in earlier releases. Those ignore the entries, and drop them at an election.
 const (
 	// watermarkEntry has the high watermark in Offset. BrokerEpoch is the assignment's Verified, so the entry is void once an earlier
 	// release has changed the in-sync set.

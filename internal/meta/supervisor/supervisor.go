@@ -81,7 +81,7 @@ func (s *Supervisor[K, W]) Reconcile(wanted map[K]uint64, create func(K, *Job) (
 	return s.updateLocked(maps.Keys(s.current), wanted, create)
 }
 
-// Update is [Supervisor.Reconcile] for some keys, among which are those of wanted. The other jobs stay as they are.
+// Update is [Supervisor.Reconcile] for some keys, among which are the keys of wanted. The other jobs stay as they are.
 func (s *Supervisor[K, W]) Update(keys iter.Seq[K], wanted map[K]uint64, create func(K, *Job) (W, error)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -187,7 +187,7 @@ func (c *Change) Drop(t *Table) {
 	}
 }
 
-// Stage adds to a change the creation of a staged table. Its errors are those of [Catalog.CheckCreate].
+// Stage adds to a change the creation of a staged table. It returns the errors of [Catalog.CheckCreate].
 func (c *Catalog) Stage(change *Change, name string, owner *Table, schema *arrow.Schema, options protocol.Options, nowMs int64) error {
 	command, proposed, err := c.planCreate(name, schema, options)
 	if err != nil {

@@ -33,12 +33,12 @@ func lastLoadKey(target meta.TableID) string { return fmt.Sprint("tables/last-lo
 type Load struct {
 	// Staged is the name of the staged table, which is never used again.
 	Staged string `json:"-"`
-	// Version is that of the record's key.
+	// Version is the version of the record's key.
 	Version uint64 `json:"-"`
 	Format  int    `json:"v"`
 	// Node runs the statement, or has taken the load over.
 	Node int32 `json:"node"`
-	// NodeEpoch is that of the process that has taken the lock, or committed the load.
+	// NodeEpoch is the node epoch of the process that has taken the lock, or committed the load.
 	NodeEpoch int64 `json:"node_epoch,omitempty"`
 
 	// The commit sets the next four. SchemaID is the version of the target that the staged columns belong to, and Buckets its

@@ -35,7 +35,7 @@ type PlainView struct {
 	// Columns belongs to the SQL workers.
 	Columns json.RawMessage `json:"columns,omitempty"`
 
-	// Version is that of the key, and rises each time that the view is stored.
+	// Version is the version of the key, and rises each time that the view is stored.
 	Version uint64 `json:"-"`
 }
 

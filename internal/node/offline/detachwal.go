@@ -31,7 +31,7 @@ type DetachOptions struct {
 	IsLost bool
 	// LeaveOut is as in [RecoverOptions], for metadata that is lost too.
 	LeaveOut bool
-	// NodeID is that of a data directory which does not record one.
+	// NodeID is the node id to use for a data directory which does not record one.
 	NodeID int32
 	// DetachLibrary does the work for a store that package tablet has written without etcd. wal may be nil.
 	DetachLibrary func(ctx context.Context, data, wal objstore.Store, isLost bool) error

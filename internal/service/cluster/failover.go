@@ -89,7 +89,7 @@ func (m *Member) watchExit(ctx context.Context, b meta.Broker) {
 }
 
 // awaitExit returns a process once a connection to it has broken and a new one is refused. hold connects, and returns the process
-// when the connection breaks. A refusal alone may mean that the node could never be reached from here. The only error is that of ctx.
+// when the connection breaks. A refusal alone may mean that the node could never be reached from here. The only error comes from ctx.
 func awaitExit(ctx context.Context, hold func(context.Context) (meta.Live, error)) (meta.Live, error) {
 	var reached *meta.Live
 	for try := 0; ; try++ {

@@ -5,7 +5,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
-// isMoved reports whether a directory is that of a partition whose move to object storage is complete.
+// isMoved reports whether a directory belongs to a partition whose move to object storage is complete.
 func isMoved(view *meta.State, found FoundDir) bool {
 	if _, moved := view.ObjectTopicTable(found.Topic); !moved {
 		return false

@@ -22,7 +22,7 @@ const (
 	Import           Mode = "IMPORT"            // registrations bring their ids
 )
 
-// Settings are those of a subject or of the registry. A zero field is not set.
+// Settings are the settings of a subject or of the registry. A zero field is not set.
 type Settings struct {
 	Compatibility compat.Level `json:"compatibility,omitempty"`
 	Normalize     *bool        `json:"normalize,omitempty"`

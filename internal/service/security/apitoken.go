@@ -21,7 +21,7 @@ import (
 // APITokenPrefix begins the secret of every API token.
 const APITokenPrefix = "tmk_"
 
-// apiTokenLength is that of the prefix and of a rand.Text.
+// apiTokenLength is the length of the prefix plus that of a rand.Text.
 const apiTokenLength = len(APITokenPrefix) + 26
 
 var (

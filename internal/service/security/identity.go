@@ -49,7 +49,7 @@ func (s *Service) SessionOf(id Identity) *auth.Session {
 type Caller struct {
 	Identity Identity    `json:"identity"`
 	Scope    *auth.Scope `json:"scope,omitempty"`
-	// Temporary is that of the session.
+	// Temporary identifies the temporary tables of the session.
 	Temporary string `json:"temporary,omitempty"`
 }
 

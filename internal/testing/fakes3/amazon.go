@@ -19,7 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/network"
 )
 
-// Region is that of a bucket under Amazon's host names.
+// Region is the region of a bucket under Amazon's host names.
 const Region = "eu-central-1"
 
 func isAmazon(host string) bool { return strings.Contains(host, ".amazonaws.com") }

@@ -27,7 +27,7 @@ import (
 // The first letter of a field's name says what it holds: a number, a timestamp, text, a struct or a list of structs.
 const modelKinds = "nntsul"
 
-// widerTypes has the changes that the model makes. The first type of each kind is that of a new field.
+// widerTypes has the changes that the model makes. The first type of each kind is the type of a new field.
 var (
 	firstTypes = map[byte]string{'n': "int8", 't': "timestamp(s)", 's': "null"}
 	widerTypes = map[string][]string{

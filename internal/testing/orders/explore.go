@@ -40,7 +40,7 @@ type Report struct {
 	// Diverged counts the runs that did not make every request that their schedule names. Go's scheduler, select and maps can
 	// change the order of a process's own requests.
 	Diverged int
-	// Failures are those of the first run that had any, and Schedule is that run's.
+	// Failures are the failures of the first run that had any, and Schedule is that run's.
 	Failures []string
 	Schedule Schedule
 

@@ -30,7 +30,7 @@ type row struct {
 	measure func(dir string) (work, floor cost)
 }
 
-// cost is that of one operation, for the whole process.
+// cost is the time and allocations of one operation, for the whole process.
 type cost struct{ micros, allocations float64 }
 
 var (

@@ -22,7 +22,7 @@ import (
 // A run is busy if it has lost more than these percentages of all cores' time.
 const maxOthersPercent, maxStealPercent = 3, 10
 
-// conditions are those of a benchmark that has run to its end.
+// conditions describe the run of a benchmark that has run to its end.
 type conditions struct {
 	Commit  string // ends with "-dirty" if the tree had other changes
 	Machine string

@@ -30,7 +30,7 @@ func write(dir, root string, names ...string) error {
 	if unknown := slices.IndexFunc(names, func(name string) bool { return tables.Lookup(name) == nil }); unknown >= 0 {
 		return fmt.Errorf("no section is called %s", names[unknown])
 	}
-	for _, t := range tables.Templates() { // so that the conditions are those of all benchmarks
+	for _, t := range tables.Templates() { // so that the conditions cover all benchmarks
 		if !isChosen(t.Name(), names) {
 			continue
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
-// lookFor returns the errors of the calls that can find an object absent. The last is that of a delete.
+// lookFor returns the errors of the calls that can find an object absent. The last comes from a delete.
 func lookFor(ctx context.Context, s objstore.Store, key string) []error {
 	_, get := s.Get(ctx, key)
 	_, head := s.Head(ctx, key)

@@ -24,11 +24,11 @@ type Providers interface {
 	// SetPage completes Azure's request for a page, so that DescribesFolder recognises its entries. TokenOf returns such a request's token.
 	SetPage(as func(any) bool, r PageRequest)
 	TokenOf(as func(any) bool) string
-	// DescribesFolder reports whether an entry of a listing, a reader or an object's attributes are those of a folder.
+	// DescribesFolder reports whether an entry of a listing, a reader or an object's attributes describe a folder.
 	DescribesFolder(as func(any) bool) bool
 }
 
-// Folders are those of a bucket that does not show them as objects.
+// Folders gives access to the folders of a bucket that does not show them as objects.
 type Folders interface {
 	// Exist reports whether the bucket has a hierarchical namespace.
 	Exist(ctx context.Context) (bool, error)

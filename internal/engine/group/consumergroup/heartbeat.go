@@ -130,7 +130,7 @@ func (g *Group) sender(h *Heartbeat) (m *member, isNew bool, err error) {
 	if m, err = g.find(h.MemberID, h.InstanceID); err != nil || h.Epoch < 0 || h.Epoch == m.Epoch {
 		return m, false, err
 	}
-	// The previous epoch is that of a member that missed one response.
+	// The previous epoch comes from a member that missed one response.
 	if h.Epoch != m.PreviousEpoch || h.Owned == nil ||
 		slices.ContainsFunc(h.Owned, func(p Partition) bool { return !m.Assigned.has(p) && !m.Revoking.has(p) }) {
 		return nil, false, ErrFencedEpoch

@@ -92,7 +92,7 @@ func (g *Group) refresh(changed bool) {
 	}
 	g.refreshRacks(hash)
 	if sum := int64(hash.Sum64()); changed || sum != g.epoch.TopicsHash {
-		// As in Kafka, epoch 1 is that of a new group without members.
+		// As in Kafka, epoch 1 is the epoch of a new group without members.
 		g.write(Record{Kind: GroupKind, Value: &GroupEpoch{max(g.epoch.Epoch, 1) + 1, sum}})
 	}
 }

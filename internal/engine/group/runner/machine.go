@@ -44,7 +44,7 @@ func (s *Shard) Log() Log { return s.log }
 // Skew is how far the wall clock is ahead of the time passed to the machine, in ms.
 func (s *Shard) Skew() int64 { return s.skew }
 
-// Append appends records as one batch, all or none; to a [PartitionLog] whatever their size. Errors are those of
+// Append appends records as one batch, all or none; to a [PartitionLog] whatever their size. It returns the errors of
 // [Log.Append].
 func (s *Shard) Append(records []KeyValue) error {
 	return s.Write(func(ctx context.Context, ms int64) (Pending, error) {

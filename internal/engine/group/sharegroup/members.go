@@ -66,7 +66,7 @@ func (h Heartbeat) Validate() error {
 
 const maxSubscriptionBytes = 512 << 10
 
-// Heartbeat handles a valid heartbeat. The errors are those of package consumergroup.
+// Heartbeat handles a valid heartbeat. It returns the errors of package consumergroup.
 func (g *Group) Heartbeat(h Heartbeat) (Response, error) {
 	settings, old := g.host.Settings(), g.members[h.ID]
 	switch {

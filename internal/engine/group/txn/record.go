@@ -49,7 +49,7 @@ func (r Record) Encode() (key, value []byte) {
 	return key, v.AppendTo(make([]byte, 0, 128))
 }
 
-// Decode is the inverse of [Record.Encode]. The record keeps no reference to the bytes. Errors are those of
+// Decode is the inverse of [Record.Encode]. The record keeps no reference to the bytes. It returns the errors of
 // records.Decode.
 func Decode(key, value []byte) (Record, error) {
 	if len(key) >= 2 && binary.BigEndian.Uint16(key) != 0 {

@@ -11,7 +11,7 @@ import (
 // Topic is the internal topic that holds the coordinator's state.
 const Topic = "__transaction_state"
 
-// Status is the phase of a transactional id. The numbers are those of Kafka's records.
+// Status is the phase of a transactional id. The numbers are the ones that Kafka stores in its records.
 type Status int8
 
 // The phases. Dead and PrepareEpochFence exist only in the memory of Kafka brokers; clients may filter by them.

@@ -27,7 +27,7 @@ const (
 
 // Reader reads a file by range requests. It is not safe for concurrent use, and needs no closing.
 type Reader struct {
-	// SchemaID is that of the file's [Layout].
+	// SchemaID is the schema version of the file's [Layout].
 	SchemaID int16
 
 	object *object

@@ -15,7 +15,7 @@ type Batch struct {
 	// Rows has all columns of the schema with SchemaID.
 	Rows     arrow.RecordBatch
 	SchemaID int16
-	// Offset is that of the first row, and Time the commit time in ms since 1970.
+	// Offset is the offset of the first row, and Time the commit time in ms since 1970.
 	Offset, Time int64
 	// Changes has the change type of each row of a changelog.
 	Changes []byte

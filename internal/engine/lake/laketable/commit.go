@@ -21,7 +21,7 @@ type Change struct {
 	// From and To are the bucket's [Table.Offset] before and after.
 	From int64 `json:"from"`
 	To   int64 `json:"to"`
-	// SchemaID is that of the added files.
+	// SchemaID is the schema version of the added files.
 	SchemaID int16    `json:"schema_id"`
 	Added    []File   `json:"added,omitempty"`
 	Removed  []string `json:"removed,omitempty"`

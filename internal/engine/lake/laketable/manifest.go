@@ -19,7 +19,7 @@ type File struct {
 	// Name is the key below [Storage.Prefix].
 	Name      string    `json:"name"`
 	Partition Partition `json:"partition"`
-	// The others are those of [lakefile.Summary].
+	// The other fields are copied from [lakefile.Summary].
 	Rows    int64                    `json:"rows"`
 	Bytes   int64                    `json:"bytes"`
 	Splits  []int64                  `json:"splits"`

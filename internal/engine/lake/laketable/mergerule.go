@@ -107,7 +107,7 @@ func (r mergeRule) mergesOf(input mergeInput) int32 {
 	return merges
 }
 
-// mergesAfter returns the count of the run that replaces some. Merges of tiny runs are not counted: their cost is that of the
+// mergesAfter returns the count of the run that replaces some. Merges of tiny runs are not counted: their cost is the cost of the
 // requests, and rounds of a few rows would otherwise leave thousands of files.
 func (r mergeRule) mergesAfter(inputs []mergeInput) (merges int32) {
 	var total int64

@@ -32,7 +32,7 @@ type fileName struct {
 	isDeletes    bool
 	dataID       uint64
 	offset, time int64
-	// orderID and bloomID are those of a [columnList].
+	// orderID and bloomID each identify a [columnList].
 	orderID, bloomID int32
 	run              runPart
 }

@@ -88,7 +88,7 @@ func (t *Table) SortedRows(def Definition) (columns []string, rows int64) {
 	return columns, rows
 }
 
-// sortOrder and sortField are those of Iceberg's table metadata.
+// sortOrder and sortField are objects in Iceberg's table metadata.
 type sortOrder struct {
 	ID     int32       `json:"order-id"`
 	Fields []sortField `json:"fields"`

@@ -92,7 +92,7 @@ func (r *Reader) closeFile() {
 // UnreadableError names offsets that a [Reader] cannot return.
 type UnreadableError struct {
 	Offsets Range
-	// Err is that of reading their file. It is [ErrTrimmed] if the table lists none: the rows were trimmed, or a repair has
+	// Err is the error from reading their file. It is [ErrTrimmed] if the table lists none: the rows were trimmed, or a repair has
 	// given them up.
 	Err error
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // The buckets of a small partition of a primary-key table can share their files, so that a round writes a few instead of two for
-// each bucket. No key is in two buckets, so such files are those of one more bucket, which has no log. A partition has either shared
+// each bucket. No key is in two buckets, so such files count as the files of one more bucket, which has no log. A partition has either shared
 // files or those of its buckets, never both.
 
 const sharedNumber = math.MaxInt32

@@ -30,7 +30,7 @@ const (
 
 // Finding is a file that a table needs and that is missing or damaged.
 type Finding struct {
-	// Key is that of the object in the store.
+	// Key is the key of the object in the store.
 	Key string
 	// Kind is "metadata file", "manifest list", "manifest", "data file" or "delete file".
 	Kind    string

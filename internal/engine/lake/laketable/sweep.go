@@ -40,7 +40,7 @@ const maxHold = 24 * time.Hour
 const engineFileAge = 7 * 24 * time.Hour
 
 // maxConsecutive bounds how many snapshots that follow their parent one sweep reads. A history may have thousands, no round runs
-// meanwhile, and their only garbage is that of failed rounds.
+// meanwhile, and their only garbage comes from failed rounds.
 const maxConsecutive = 64
 
 // mark says when a file was first found unreferenced. No version from that one on has it.

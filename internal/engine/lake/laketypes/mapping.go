@@ -41,7 +41,7 @@ const (
 	derivedIDs = 1 << 28
 	// HiddenIDs is added to each id of a column's exact copy. It is itself free for one more hidden column.
 	HiddenIDs = 1 << 30
-	// OffsetID is that of a second hidden column, which no exact copy can have.
+	// OffsetID is the field id of a second hidden column, which no exact copy can have.
 	OffsetID = HiddenIDs + maxFieldID
 	// LastID is above every id that a file can have. ClickHouse refuses a file with an id above its table's last-column-id.
 	LastID = HiddenIDs + derivedIDs + 4*maxFieldID

@@ -24,7 +24,7 @@ import (
 
 // Fixture is the storage of one tablet.
 type Fixture struct {
-	// Options are those of the next Open.
+	// Options are passed to the next Open.
 	Options logtablet.Options
 	Objects *faultstore.Store
 	// WAL, unless nil, is the WAL store of the next Start.

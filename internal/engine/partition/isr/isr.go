@@ -187,7 +187,7 @@ func (t *Tracker) couldLead(fetch Fetch, log Log) bool {
 
 // Review is the metadata against which the in-sync set is checked.
 type Review struct {
-	// Version and Verified are those of the assignment.
+	// Version and Verified are copied from the assignment.
 	Version  uint32
 	Verified uint64
 	// Broker returns a node's broker epoch and whether it is active.

@@ -9,7 +9,7 @@ import (
 // eraseBytes is how much [Writer.Erase] writes between two syncs, since the syncs of rounds wait for it.
 const eraseBytes = 256 << 10
 
-// Turn ends the current side early, and returns the other one, which takes the next rounds. Errors are those of [Writer.Begin].
+// Turn ends the current side early, and returns the other one, which takes the next rounds. It returns the errors of [Writer.Begin].
 //
 // The new side begins with an empty round. Without one, a reader could not tell that the remains of a side whose erasure was
 // interrupted are old, and would report damage.

@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// The percentile is that of the last hedgeSamples PUTs, and is trusted from minHedgeSamples on.
+	// The percentile is computed over the last hedgeSamples PUTs, and is trusted from minHedgeSamples on.
 	hedgePercentile = 95
 	hedgeSamples    = 128
 	minHedgeSamples = 20

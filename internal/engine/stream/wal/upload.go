@@ -76,7 +76,7 @@ func (w *Writer) upload(g *Group) {
 	}
 }
 
-// put is one request. An object that has the key already is that of another request of the upload, or another writer's.
+// put is one request. An object that has the key already was written by another request of the upload, or by another writer.
 // Once the upload has succeeded, the answer no longer matters.
 func (w *Writer) put(u *upload) error {
 	err := w.store.PutIfAbsent(w.ctx, u.key, u.object)

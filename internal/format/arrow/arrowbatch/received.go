@@ -11,7 +11,7 @@ import (
 const maxPadding = 64
 
 // Received remembers the compressed form of the buffers of a decompressed message, so that columns which pass through
-// unchanged need not be compressed again. The zero value is that of an uncompressed message.
+// unchanged need not be compressed again. The zero value stands for an uncompressed message.
 type Received struct {
 	// Codec is the compression that the message arrived with.
 	Codec Codec

@@ -25,7 +25,7 @@ const (
 type Declared struct {
 	// Type is varchar(N), json, or a name that package texttype takes, such as char(N).
 	Type string
-	// Locale is that of a collation, or empty for the order of bytes.
+	// Locale is the locale of a collation, or empty for the order of bytes.
 	Locale string
 	// Labels, unless nil, are the only values of an enum.
 	Labels []string

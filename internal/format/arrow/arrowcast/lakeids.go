@@ -31,7 +31,7 @@ func WithRenumbering(schema *arrow.Schema, ids []int32) *arrow.Schema {
 	return arrow.NewSchema(schema.Fields(), new(arrow.NewMetadata(keys, values)))
 }
 
-// IsLakeID reports whether an id of [Version.InLake] is that of a renumbered field.
+// IsLakeID reports whether an id of [Version.InLake] belongs to a renumbered field.
 func IsLakeID(id int32) bool { return id >= firstLakeID }
 
 // AsFirst returns v with the LakeIDs that it has as the first version of a table.

@@ -66,7 +66,7 @@ func (v Version) Shared(other Version) []int {
 // Has reports whether v has every column and nested field of other.
 func (v Version) Has(other Version) bool { return !MapIDs(other, v).Drops() }
 
-// Identical reports whether the buffers of v's rows are those of the same rows in other.
+// Identical reports whether the buffers of v's rows equal the buffers of the same rows in other.
 func (v Version) Identical(other Version) bool {
 	sameType := func(a, b arrow.Field) bool { return arrow.TypeEqual(a.Type, b.Type) }
 	return slices.EqualFunc(v.Schema.Fields(), other.Schema.Fields(), sameType) && !MapIDs(v, other).Moves()

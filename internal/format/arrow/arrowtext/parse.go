@@ -164,7 +164,7 @@ func scalarParser(b array.Builder, style Style) Parser {
 	}
 }
 
-// uuidLength is that of a UUID with hyphens. Tables store UUIDs as binary(16).
+// uuidLength is the length in bytes of a UUID with hyphens. Tables store UUIDs as binary(16).
 const uuidLength = 36
 
 func toBytes(t arrow.DataType) func(Style, string) ([]byte, error) {

@@ -14,7 +14,7 @@ import (
 )
 
 func selectRows(p *Predicate, rows arrow.RecordBatch) []int32 {
-	selected, _ := p.Select(context.Background(), rows) // its only errors are those of the context
+	selected, _ := p.Select(context.Background(), rows) // its only errors come from the context
 	return selected
 }
 

@@ -23,7 +23,7 @@ func Decode(schema *arrow.Schema, rows [][]byte) arrow.RecordBatch {
 	return finishBatch(schema, builders, len(rows))
 }
 
-// DecodeSome is [Decode] for the cells at ascending positions, whose columns are those of schema. It skips the other cells.
+// DecodeSome is [Decode] for the cells at ascending positions, whose columns are described by schema. It skips the other cells.
 // packed says for each row whether it is in the form of [AppendPacked].
 func DecodeSome(schema *arrow.Schema, positions []int, rows [][]byte, packed []bool) arrow.RecordBatch {
 	builders := make([]builder, len(positions))

@@ -199,5 +199,5 @@ func (n *number) write(dst []byte, value *big.Rat) bool {
 	return true
 }
 
-// modulus is that of two's complement integers of so many bytes.
+// modulus returns the number of values that an integer of width bytes can have.
 func modulus(width int) *big.Int { return new(big.Int).Lsh(big.NewInt(1), uint(8*width)) }

@@ -15,7 +15,7 @@ import (
 // IsText reports whether a plain type holds strings.
 func IsText(t arrow.DataType) bool { return t.ID() == arrow.STRING || t.ID() == arrow.LARGE_STRING }
 
-// AppendText appends the text that a value has once its column is widened to text. It is that of [arrowtext.AppendText], except
+// AppendText appends the text that a value has once its column is widened to text. That is the text of [arrowtext.AppendText], except
 // that a number has no zeros at the end of its fraction: a whole number stays one, whatever types its column has had.
 func AppendText(dst []byte, a arrow.Array, i int) []byte {
 	const maxWhole = 1e21 // from which on JavaScript, too, writes an exponent

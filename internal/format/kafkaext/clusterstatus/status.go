@@ -10,7 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 )
 
-// Status is the state of a cluster as one node knows it. Partitions are those of disk topics.
+// Status is the state of a cluster as one node knows it. It counts only the partitions of disk topics.
 type Status struct {
 	Controller      int32  `json:"controller"`
 	Nodes           []Node `json:"nodes"`

@@ -42,7 +42,7 @@ type Request struct {
 	Action Action `json:"action"`
 	Name   string `json:"name,omitempty"`
 
-	// Spec is that of Create. Resume takes Servers and BytesPerSecond from it, if they are set; a negative rate ends the limit.
+	// Spec defines the mirror for Create. Resume takes Servers and BytesPerSecond from it, if they are set; a negative rate ends the limit.
 	Spec Spec `json:"spec,omitzero"`
 	// Fields name those of Spec that Alter takes.
 	Fields []string `json:"fields,omitempty"`

@@ -21,7 +21,7 @@ import (
 
 // Value is the value of a parameter.
 type Value struct {
-	// OID is 0 if the type is that of the value's place in the statement.
+	// OID is 0 if the type follows from the value's place in the statement.
 	OID uint32
 	// Text is the value in the text format.
 	Text   string

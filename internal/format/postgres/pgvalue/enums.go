@@ -20,7 +20,7 @@ const (
 // Enums says where the text of a type has the labels of enums.
 type Enums struct {
 	Form Form
-	// OID is that of an [Enum].
+	// OID is the type id of an [Enum].
 	OID uint32
 	// Parts has the fields of a [Composite], which are nil if they have no enum, or else the one type of the elements or bounds.
 	Parts []*Enums

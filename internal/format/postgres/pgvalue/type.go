@@ -41,7 +41,7 @@ var builtin = map[uint32]Kind{
 	1082: Date, 1083: Time, 1114: Timestamp, 1184: TimestampTZ,
 }
 
-// NumericOID is that of the type numeric.
+// NumericOID is the object id of the type numeric.
 const NumericOID = 1700
 
 const maxPrecision = 38

@@ -76,7 +76,7 @@ func unionStruct(types avroLineage, at place, depth int) bool {
 	case !at.is(arrow.STRUCT):
 		return false
 	}
-	// The struct is that of a union unless it is one record's.
+	// The struct stands for a union unless it is one record's.
 	for _, union := range types.versions {
 		for i := 0; severalTypes(union) && i < len(union.Branches); i++ {
 			if at.field(union.BranchName(i)).column != nil {

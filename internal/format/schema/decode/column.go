@@ -114,7 +114,7 @@ func addBytes[T string | []byte](c *column, v T) {
 	c.endBytes()
 }
 
-// addString adds valid UTF-8. path is that of the place if the value was written as bytes, and empty if as a string.
+// addString adds valid UTF-8. path names the value's place if the value was written as bytes, and empty if as a string.
 func (c *column) addString(v []byte, path string) error {
 	switch {
 	case utf8.Valid(v):

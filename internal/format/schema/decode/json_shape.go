@@ -74,7 +74,7 @@ type shape struct {
 	families map[string]int
 }
 
-// fieldPath is the place of a field. The zero value is that of the row.
+// fieldPath is the place of a field. The zero value stands for the row.
 type fieldPath struct {
 	text   string // the names joined by dots
 	column string // the first of them

@@ -52,7 +52,7 @@ type widthLimit struct {
 	// added has the paths that the current record may add, and isExceeded says that it had more.
 	added      map[string]bool
 	isExceeded bool
-	// firstPath is that of the current record's first new field, and record its index in the call.
+	// firstPath is the path of the current record's first new field, and record its index in the call.
 	firstPath string
 	record    int
 

@@ -11,7 +11,7 @@ import (
 )
 
 // TypeName returns the full name of a record's Avro type or Protobuf message, or the title of its JSON Schema. For an Avro union it
-// is that of the record's branch. It is empty if there is none. An error matches [ErrRegistry].
+// is the name of the record's branch. It is empty if there is none. An error matches [ErrRegistry].
 func (d *Decoder) TypeName(ctx context.Context, r Record) (string, error) {
 	if r.Data == nil {
 		return "", nil

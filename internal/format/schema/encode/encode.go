@@ -52,7 +52,7 @@ func New(s *schema.Schema, message string) (*Encoder, error) {
 	return e, nil
 }
 
-// Encode returns the schema id and the encoded value in new memory. If the schema is that of a string, quotes are optional.
+// Encode returns the schema id and the encoded value in new memory. If the schema describes a string, quotes are optional.
 func (e *Encoder) Encode(text []byte) ([]byte, error) {
 	record, err := e.append(slices.Clone(e.prefix), text)
 	if err == nil {

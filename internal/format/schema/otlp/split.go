@@ -20,7 +20,7 @@ var errBadTime = errors.New("a time is after the year 2262")
 // Rejected counts the log records, spans or data points that [Split] has left out.
 type Rejected struct {
 	Rows int64
-	// Reason is that of the first.
+	// Reason says why the first one was rejected.
 	Reason error
 }
 

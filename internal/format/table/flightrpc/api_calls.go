@@ -217,7 +217,7 @@ type AlterTable struct {
 	protocol.Alteration
 }
 
-// AddColumns is the body of add_columns. Schema is that of the rows to be written.
+// AddColumns is the body of add_columns. Schema is the schema of the rows to be written.
 type AddColumns struct {
 	protocol.Named
 	Schema protocol.Schema `json:"schema"`

@@ -12,7 +12,7 @@ type FilePlan struct {
 	// Reason says why the table must be read without its files. The other fields are then unset.
 	Reason string `json:"reason,omitempty"`
 	Table  uint64 `json:"table,omitempty"`
-	// Version is that of the lake. Its files are kept for HoldMs, and as long after each hold_files.
+	// Version is the version of the lake. Its files are kept for HoldMs, and as long after each hold_files.
 	Version int64 `json:"version,omitempty"`
 	HoldMs  int64 `json:"hold_ms,omitempty"`
 	// Columns has an entry for each column of the schema with SchemaID.

@@ -36,7 +36,7 @@ type CaptureOffsets struct {
 // PlanFiles is the body of plan_files.
 type PlanFiles struct {
 	OnLake
-	// At is that of a [Selection].
+	// At has the offsets at which to read, as in a [Selection].
 	At []protocol.BucketOffset `json:"at,omitempty"`
 }
 

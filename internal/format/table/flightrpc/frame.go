@@ -98,7 +98,7 @@ func (Codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return encoding.GetCodecV2(grpcproto.Name).Unmarshal(data, v)
 }
 
-// bodyAlignment is that of Arrow's buffers.
+// bodyAlignment is the alignment in bytes of Arrow's buffers.
 const bodyAlignment = 8
 
 // NewMessageBuffer takes a buffer from a pool, which may be nil, and returns its last n bytes for a received message. Their end is

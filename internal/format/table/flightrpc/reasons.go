@@ -32,7 +32,7 @@ const (
 
 const reasonDomain = "tidemark"
 
-// reasonedError is an error with a reason. Its text is that of the error.
+// reasonedError is an error with a reason. Its text is the text of the error.
 type reasonedError struct {
 	error
 	reason Reason

@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/flight/flightsql"
 )
 
-// ReadOnlyMessage is that of the error for a statement that writes, in a call that may not.
+// ReadOnlyMessage is the text of the error for a statement that writes, in a call that may not.
 const ReadOnlyMessage = "the statement writes, and this call may only read"
 
 // Query starts a statement of Flight SQL, which ends with ctx. It makes the ticket itself, which saves planning the statement twice.

@@ -77,7 +77,7 @@ type ReadWarning struct {
 	Refusal string `json:"refusal,omitempty"`
 }
 
-// ReadWarnings are those of one table.
+// ReadWarnings are the warnings for the readers of one table.
 type ReadWarnings []ReadWarning
 
 // Refusal returns the first one, or "".

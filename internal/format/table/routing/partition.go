@@ -119,7 +119,7 @@ type partitioner struct {
 	columns []partitionColumn
 	keys    map[string]string // by cells
 	cells   []byte
-	// lastCells and lastKey are those of the previous row, since rows mostly come in runs of one partition.
+	// lastCells and lastKey are the partition columns and the partition key of the previous row, since rows mostly come in runs of one partition.
 	lastCells []byte
 	lastKey   string
 }

@@ -29,7 +29,7 @@ type Type struct {
 	// IgnoresCase says that the source's patterns do, and IsPadded that its functions do not see the spaces at the end.
 	IgnoresCase bool `json:"ignores_case,omitempty"`
 	IsPadded    bool `json:"padded,omitempty"`
-	// Locale is that of a collation which gives the values another order, even if KeepsOrder is set. IsAlphabetical says that it sorts
+	// Locale is the locale of a collation which gives the values another order, even if KeepsOrder is set. IsAlphabetical says that it sorts
 	// digits and the letters from a to z one by one and in that order, so that many texts sort as their bytes do.
 	Locale         string `json:"locale,omitempty"`
 	IsAlphabetical bool   `json:"alphabetical,omitempty"`

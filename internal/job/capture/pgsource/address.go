@@ -131,7 +131,7 @@ func ParseAddress(text, ca string) (Address, error) {
 	return a, nil
 }
 
-// IsPlain reports whether the address is that of one server, which must be a primary.
+// IsPlain reports whether the address names one server, which must be a primary.
 func (a Address) IsPlain() bool { return len(a.others) == 0 && a.wants == wantsPrimary }
 
 // Hosts returns an address for each host.

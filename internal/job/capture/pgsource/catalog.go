@@ -139,7 +139,7 @@ type Catalog struct {
 	Listing     *Listing
 }
 
-// OIDs from 16384 on are those of users' objects. JSON has an oid as a string, hence the casts.
+// OIDs from 16384 on belong to users' objects. JSON has an oid as a string, hence the casts.
 
 // digestSQL sums a hash of each row version in the catalogs that [Conn.Catalog] reads.
 const digestSQL = `SELECT concat_ws(' ',

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pglogrepl"
 )
 
-// markerPrefix is that of the logical messages of all captures.
+// markerPrefix is the prefix of the logical messages of all captures.
 const markerPrefix = "tidemark"
 
 var errMalformed = errors.New("malformed message from pgoutput")

@@ -18,7 +18,7 @@ const (
 	NumberColumn     = -101
 	NumberColumnName = "_row_number"
 
-	// HashLength is that of the text in HashColumn.
+	// HashLength is the length of the text in HashColumn.
 	HashLength = 32
 )
 

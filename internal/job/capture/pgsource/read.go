@@ -11,7 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 )
 
-// Query selects rows of a table. For [Conn.Read], they are those of some keys, or else the next ones in the order of the key.
+// Query selects rows of a table. For [Conn.Read], these are the rows with certain keys, or else the next ones in the order of the key.
 type Query struct {
 	Table *Table
 	// Partition, unless it is 0, is the only partition to read.

@@ -24,7 +24,7 @@ const (
 // Place is a position in the physical order of a table: by relation, page and item. The zero value is before all rows.
 type Place struct {
 	Relation uint32 `json:"relation,omitempty"`
-	// Page and Item are those of the last row that was read. Items begin at 1.
+	// Page and Item locate the last row that was read. Items begin at 1.
 	Page uint32 `json:"page,omitempty"`
 	Item uint16 `json:"item,omitempty"`
 	// File and Pages are the relation's from when its first page was read. Rows in later pages are younger, so the stream has them.

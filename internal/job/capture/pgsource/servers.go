@@ -7,7 +7,7 @@ import (
 	"fmt"
 )
 
-// Servers are those of an address that a capture uses. Each has one host.
+// Servers are the servers of an address that a capture uses. Each has one host.
 type Servers struct {
 	// Primary gets the markers and the changes of the publication.
 	Primary Address

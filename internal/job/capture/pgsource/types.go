@@ -14,7 +14,7 @@ type pgType struct {
 	Relation
 	// Kind is typtype.
 	Kind string
-	// Base and Modifier are those of a domain, and Element is that of an array.
+	// Base and Modifier are a domain's base type and its modifier, and Element is an array's element type.
 	Base      uint32
 	Modifier  int32
 	Element   uint32

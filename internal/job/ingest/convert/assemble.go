@@ -26,14 +26,14 @@ type Batch struct {
 	Deleted []bool
 	// Tombstones counts the records that were skipped for having no value.
 	Tombstones int64
-	// Filtered is that of [Changes]. Those of Debezium have a delete.
+	// Filtered is copied from [Changes]. A filtered Debezium event has a delete.
 	Filtered []int32
 	// Failures has at most one for each record, which then has no rows.
 	Failures []Failure
 	Rest     Rest
 	// Cut counts the records with a row in which a time has lost its digits below a microsecond.
 	Cut int64
-	// Events is that of the [Changes].
+	// Events is copied from the [Changes].
 	Events []Event
 	// Skipped counts the records that have no row because a later change has made them obsolete, or because they hold no object.
 	Skipped int64
@@ -66,7 +66,7 @@ type assembly struct {
 	failures []Failure
 }
 
-// Assemble converts decoded records to a table's schema. A column that a record lacks is null. Errors are those of
+// Assemble converts decoded records to a table's schema. A column that a record lacks is null. It returns the errors of
 // [Converter.Decode].
 func (c *Converter) Assemble(ctx context.Context, records []Record, changes *Changes, table *arrow.Schema, primaryKey []string) (*Batch, error) {
 	rowBytes := 0

@@ -42,7 +42,7 @@ func CheckTable(spec protocol.IngestionSpec, table *arrow.Schema, options protoc
 }
 
 // CheckUnmatched returns an error if the filter of a definition that passes [CheckSpec] could leave out an update of a stored row,
-// unless the definition allows that. options are those of its table.
+// unless the definition allows that. options are the options of its table.
 func CheckUnmatched(spec protocol.IngestionSpec, options protocol.Options) error {
 	replacesRows := len(options.PrimaryKey) > 0 && len(options.Aggregates) == 0 && options.Merge != protocol.MergeFirst
 	if spec.Where == "" || spec.SkipUnmatched || spec.Format == protocol.FormatDebezium || !replacesRows {
@@ -99,7 +99,7 @@ func (c *Converter) decodeChosen(ctx context.Context, records []Record, table *a
 	return changes, c.filterRows(ctx, records, table, changes)
 }
 
-// reshapeDecoded reshapes a part of records with a schema. member is that of its group.
+// reshapeDecoded reshapes a part of records with a schema. member names the member of its group.
 func (c *Converter) reshapeDecoded(part Part, member string) ([]Part, []Failure) {
 	switch {
 	case part.Inferred: // reshaped as text

@@ -46,7 +46,7 @@ type Part struct {
 	// Inferred means that the columns come from the values, so that other records may not need them all.
 	Inferred bool
 	flexible bool // see [Converter.isFlexible]
-	// SchemaID is that of the records, or zero.
+	// SchemaID is the schema id of the records, or zero.
 	SchemaID int32
 }
 
@@ -70,7 +70,7 @@ type Changes struct {
 	deleteVersion string
 	// cut has the records in which a time has lost digits.
 	cut []int32
-	// excludesFromAllKeys is that of the [reshaping].
+	// excludesFromAllKeys is copied from the [reshaping].
 	excludesFromAllKeys bool
 	// empty counts the records that are arrays without objects.
 	empty int64

@@ -33,7 +33,7 @@ type eventReader struct {
 	documents         groups
 	flexibleDocuments schemaless
 
-	// recentColumns are those of the latest row without a schema. empty has a field for each column in which such a row has an
+	// recentColumns are the columns of the latest row without a schema. empty has a field for each column in which such a row has an
 	// empty array or object.
 	recentColumns []SourceColumn
 	empty         []arrow.Field
@@ -71,7 +71,7 @@ func (r *eventReader) classify(index int32) []string {
 	if truncation := r.converter.skipBefore; truncation != (Order{}) {
 		order := e.Order()
 		isTruncated = order.Before(truncation)
-		if !e.IsSnapshot() && order.contradicts(truncation) { // a snapshot's time is that of its reading
+		if !e.IsSnapshot() && order.contradicts(truncation) { // a snapshot's time is when it was read
 			c.ContradictsTruncation = true
 		}
 	}

@@ -191,7 +191,7 @@ func (b *Batch) HasDeletes() bool {
 // HasDocuments reports whether the rows are MongoDB's, flattened or not.
 func (b *Batch) HasDocuments() bool { return IsDocumentKey(b.primaryKey) }
 
-// IsDocumentKey reports whether a primary key is that of MongoDB's documents, of which each has its own fields.
+// IsDocumentKey reports whether a primary key is the key of MongoDB's documents, of which each has its own fields.
 func IsDocumentKey(primaryKey []string) bool { return slices.Contains(primaryKey, documentIDField) }
 
 // Lacks returns the positions of the batch's columns for which a record has a placeholder.

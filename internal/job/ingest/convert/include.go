@@ -15,7 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/table/softdelete"
 )
 
-// recordTypes has the types of a record's parts, which are those of the table kafka.TOPIC.
+// recordTypes has the types of a record's parts, which are the types of the columns of the table kafka.TOPIC.
 var recordTypes = map[string]arrow.DataType{
 	"key": arrow.BinaryTypes.Binary, "value": arrow.BinaryTypes.Binary, "timestamp": arrow.FixedWidthTypes.Timestamp_ms,
 	"partition": arrow.PrimitiveTypes.Int32, "offset": arrow.PrimitiveTypes.Int64,

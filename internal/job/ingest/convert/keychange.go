@@ -28,7 +28,7 @@ type keyCheck struct {
 	sourceKey []string
 	// bySchema has the fields of keys that begin with a schema id.
 	bySchema map[[5]byte][]string
-	// recentFields are those of the latest key in JSON, and recentWrapper its text up to the end of its schema, if it has one.
+	// recentFields are the field names of the latest key in JSON, and recentWrapper its text up to the end of its schema, if it has one.
 	recentFields  []string
 	recentWrapper []byte
 }
@@ -85,14 +85,14 @@ func (a *assembly) checkKeys(ctx context.Context, changes *Changes, primaryKey [
 
 // KeyChange is consecutive Debezium events whose key has other fields than the table's primary key.
 type KeyChange struct {
-	// Index is that of the first.
+	// Index is the position of the first such record.
 	Index, Count int32
 	Fields       []string
 	// Kept are the columns of the primary key that do not come from the source, such as the topic.
 	Kept []string
 }
 
-// FirstKeyChange returns nil if decoded records have none, or if the definition names the primary key. Errors are those of
+// FirstKeyChange returns nil if decoded records have none, or if the definition names the primary key. It returns the errors of
 // [Converter.Decode].
 func (c *Converter) FirstKeyChange(ctx context.Context, records []Record, changes *Changes, primaryKey []string) (*KeyChange, error) {
 	if !c.debezium() || len(c.spec.Options.PrimaryKey) > 0 {
@@ -130,7 +130,7 @@ func (k *keyCheck) isTablesKey(fields []string) bool {
 }
 
 // KeyValues returns a text that is equal for the keys of one row, also after their fields have got other names or types. It is nil
-// for a record without a key. Errors are those of [Converter.Decode].
+// for a record without a key. It returns the errors of [Converter.Decode].
 func (c *Converter) KeyValues(ctx context.Context, record Record) ([]byte, error) {
 	key, err := c.keys.asJSON(ctx, decode.Record{Data: record.Key, Headers: record.Headers})
 	var values []byte
@@ -198,7 +198,7 @@ func KeyUpdateError(primaryKey []string) error {
 var ErrAggregatedChanges = errors.New("an aggregate cannot take back the values that change events update or delete; " +
 	"ingest them into a table without --aggregate, and group its rows in a query")
 
-// row returns why a row cannot be applied. fields are those of its record's key.
+// row returns why a row cannot be applied. fields are the field names of its record's key.
 func (k *keyCheck) row(rows arrow.RecordBatch, at int, index int32, fields []string, deletes bool) error {
 	if op := k.changes.Events[index].op; len(k.converter.tableOptions.Aggregates) > 0 && op != opCreate && op != opRead {
 		return ErrAggregatedChanges

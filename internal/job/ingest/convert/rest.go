@@ -29,7 +29,7 @@ type Rest struct {
 	misfits map[MisfitField]int64
 }
 
-// RestOf counts what records leave in the rest of a table that does not change for them. Errors are those of [Converter.Decode].
+// RestOf counts what records leave in the rest of a table that does not change for them. It returns the errors of [Converter.Decode].
 func (c *Converter) RestOf(ctx context.Context, records []Record, table *arrow.Schema) (Rest, error) {
 	if c.flexible == nil || len(records) == 0 {
 		return Rest{}, nil

@@ -32,7 +32,7 @@ func KeyText(rows arrow.RecordBatch, columns []string, row int) string {
 }
 
 // SourceKeys returns nil unless a batch has Debezium events whose key is another than the primary key that the definition names.
-// It gives the batch a caveat if the table lacks a field of that key. Errors are those of [Converter.Decode].
+// It gives the batch a caveat if the table lacks a field of that key. It returns the errors of [Converter.Decode].
 func (c *Converter) SourceKeys(ctx context.Context, records []Record, changes *Changes, b *Batch, primaryKey []string) (*SourceKeys, error) {
 	if !c.debezium() || len(c.spec.Options.PrimaryKey) == 0 || len(b.Index) == 0 || slices.Equal(c.sourceKey(primaryKey), []string{includedPrefix + "key"}) {
 		return nil, nil

@@ -50,7 +50,7 @@ func (c *Converter) NewTable(ctx context.Context, records []Record, changes *Cha
 }
 
 // MixesOrdered reports whether the first of some records has a number or time in a column that is added up or compared, and later ones
-// have made that column text in the schema of a new table. That happens only under the strict rules. Errors are those of
+// have made that column text in the schema of a new table. That happens only under the strict rules. It returns the errors of
 // [Converter.Decode].
 func (c *Converter) MixesOrdered(ctx context.Context, records []Record, table *arrow.Schema) (bool, error) {
 	texts := slices.DeleteFunc(usesOf(c.spec.Options, table).Ordered, func(name string) bool { return !hasTextColumn(table, name) })

@@ -45,7 +45,7 @@ const (
 	olderInfiniteDays                    = -2147472692
 )
 
-// infiniteTexts has the sign of the infinities that are sent as text. The dates are those of time.precision.mode=isostring.
+// infiniteTexts has the sign of the infinities that are sent as text. The dates come from time.precision.mode=isostring.
 var infiniteTexts = map[string]int64{
 	"infinity": 1, "+292278994-08-16T23:00:00Z": 1, "+5877611-06-21Z": 1, "-5877611-06-21Z": 1,
 	"-infinity": -1, "-292275055-05-16T23:00:00Z": -1, "-5877611-06-22Z": -1,

@@ -149,7 +149,7 @@ func (c *changelog) trimmedUntil(ctx context.Context, table *tablecatalog.Table,
 	return until, err
 }
 
-// isForeign reports whether a source is that of another writer than the ingestion or a rebuild. Most writers have none, which is 0.
+// isForeign reports whether a source belongs to another writer than the ingestion or a rebuild. Most writers have none, which is 0.
 func (c *changelog) isForeign(source uint64) bool {
 	return !slices.Contains(c.job.OwnSources, source) && !c.isCopy(source)
 }

@@ -26,7 +26,7 @@ func (p Position) IsBelow(offsets []int64) bool {
 type order int
 
 const (
-	// anyOrder is that of a log table.
+	// anyOrder is the order of a log table.
 	anyOrder order = iota
 	// deletesInOrder means that upserts give the same row in any order, as with a version column or with sums.
 	deletesInOrder

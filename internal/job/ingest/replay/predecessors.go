@@ -17,7 +17,7 @@ import (
 // deleted. The old changelog does, but its keys may have other columns or types. So any change of another writer there counts as
 // one that could be of any key.
 
-// isCopy reports whether a source is that of a rebuild's copies.
+// isCopy reports whether a source belongs to a rebuild's copies.
 func (c *changelog) isCopy(source uint64) bool {
 	return source != 0 && slices.ContainsFunc(c.table.Lifecycle.Predecessors, func(p protocol.Predecessor) bool { return p.Source == source })
 }

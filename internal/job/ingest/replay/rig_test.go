@@ -51,7 +51,7 @@ type event struct {
 	record *convert.Record
 }
 
-// rig is an [Ingestion] with a topic in memory. Its table "t" and its errors table are those of a real node, in virtual time.
+// rig is an [Ingestion] with a topic in memory. Its table "t" and its errors table are on a real node, in virtual time.
 type rig struct {
 	t      *testing.T
 	ctx    context.Context

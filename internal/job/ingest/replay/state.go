@@ -21,7 +21,7 @@ type State struct {
 	// Tallied is unset in a replay that release 0.4.0 began, which kept no tally.
 	Tallied bool `json:"tallied,omitempty"`
 	Done    bool `json:"done,omitempty"`
-	// The counts are those of protocol.IngestionReplay.
+	// The counts have the same meaning as in protocol.IngestionReplay.
 	Moved      int64 `json:"moved,omitempty"`
 	Kept       int64 `json:"kept,omitempty"`
 	Superseded int64 `json:"superseded,omitempty"`

@@ -12,7 +12,7 @@ import (
 )
 
 func TestReadersOfTheLakeShareItsMemoryAndNoneWaitsForAnIdleOne(t *testing.T) {
-	run(t, logOptions(), func(r *rig) { // whose memory is that of one row group
+	run(t, logOptions(), func(r *rig) { // whose memory suffices for one row group
 		r.write("[1,0] [1,1] [1,2]")
 		r.pass(settle)
 		id := meta.BucketID{Table: r.table().ID, Partition: meta.NoPartition}

@@ -61,7 +61,7 @@ type rig struct {
 	// clockLead puts the clock of the lakes ahead. They remove nothing by age while isClockInDoubt.
 	clockLead      atomic.Int64
 	isClockInDoubt atomic.Bool
-	// hold, unless nil, is that of every bucket.
+	// hold, unless nil, applies to every bucket.
 	hold atomic.Pointer[kafkalog.Hold]
 }
 

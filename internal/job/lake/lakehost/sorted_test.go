@@ -187,7 +187,7 @@ func TestAFilteredReadOfASortedFileSkipsRowGroupsAndResumesAfterItsLimit(t *test
 }
 
 func TestAReaderOfASortedFileYieldsItsMemoryButNotItsSortedRows(t *testing.T) {
-	run(t, sortedOptions("day"), func(r *rig) { // whose memory is that of one reader
+	run(t, sortedOptions("day"), func(r *rig) { // whose memory suffices for one reader
 		const rows = 40_000
 		r.host.sorts.MemoryBytes = 256 << 10
 		r.write(sequence(0, rows))

@@ -31,7 +31,7 @@ const (
 
 // Options configure [Start].
 type Options struct {
-	// URL is that of the external catalog, see [CheckURL].
+	// URL is the address of the external catalog, see [CheckURL].
 	URL    string
 	Meta   *meta.Log
 	Tables lakestate.Source

@@ -15,9 +15,9 @@ const (
 	advice severity = iota
 	// notice is a difference that can still be corrected afterwards. A promotion prints it and goes on.
 	notice
-	// pending is one that copying or time may end. A promotion waits.
+	// pending is a finding that copying or time may end. A promotion waits.
 	pending
-	// blocking is one that lasts until somebody acts. A promotion fails.
+	// blocking is a finding that lasts until somebody acts. A promotion fails.
 	blocking
 )
 

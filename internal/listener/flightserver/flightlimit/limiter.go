@@ -36,7 +36,7 @@ const (
 	Bucket
 )
 
-// budgets are those of one kind of message. The holder of a share of small or large may wait for one of decompressed.
+// budgets are the memory budgets of one kind of message. The holder of a share of small or large may wait for one of decompressed.
 type budgets struct{ small, large, decompressed *budget.Budget }
 
 func (b *budgets) forSize(bytes int) *budget.Budget {

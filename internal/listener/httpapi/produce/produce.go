@@ -1,5 +1,5 @@
 // Package produce appends records to topics for callers that are not Kafka clients, on whichever node leads the partition. It uses
-// the broker's own Produce, so validation and durability are those of acks=all.
+// the broker's own Produce, so validation and durability are the same as with acks=all.
 //
 // Small concurrent requests share a batch. A request with an idempotency key is written under a producer id that is a hash of its
 // key and body, so the log itself finds a retry, also after a failover. Such ids lie above all assigned ones, and expire after 15

@@ -36,7 +36,7 @@ const (
 	maxLifetime   = 100 * 365 * 24 * time.Hour
 )
 
-// namePattern is that of topics too.
+// namePattern matches the names of tokens, which follow the same rule as the names of topics.
 var namePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`) })
 
 // Service is safe for concurrent use. The caller's session comes from the context, and tableservice.KindOf classifies errors.
@@ -102,7 +102,7 @@ func (s *Service) Create(ctx context.Context, body protocol.CreateToken) (protoc
 	return created, nil
 }
 
-// newToken checks a request by itself. The names of the result are those of ACLs.
+// newToken checks a request by itself. The result uses the same names as ACLs.
 func newToken(body protocol.CreateToken, now time.Time) (policy.Token, error) {
 	t := policy.Token{Name: body.Name, Write: body.Write, Webhook: body.Webhook, CreatedMs: now.UnixMilli()}
 	switch {

@@ -48,7 +48,7 @@ func Confirm(node int32, position uint64) meta.Command {
 type NewDirectory struct {
 	Node int32
 	ID   [16]byte
-	// BrokerEpoch is that of the node's last registration, or 0. After another one, the directory lacks records again.
+	// BrokerEpoch is the epoch of the node's last registration, or 0. After another one, the directory lacks records again.
 	BrokerEpoch uint64
 }
 

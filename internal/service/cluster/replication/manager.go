@@ -40,7 +40,7 @@ type Options struct {
 	Partitions *hosting.Set
 	Peers      *peer.Client
 	Metrics    observe.Replication
-	// BrokerEpoch is that of this process.
+	// BrokerEpoch is the broker epoch of this process.
 	BrokerEpoch uint64
 	// MaxLag is how long a follower may be behind before it leaves the in-sync set.
 	MaxLag time.Duration

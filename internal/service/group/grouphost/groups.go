@@ -66,7 +66,7 @@ type Options struct {
 	Groups GroupConfig
 	// Backups may be nil.
 	Backups Backups
-	// RetainFromMs is that of [coordinator.Config].
+	// RetainFromMs has the same meaning as in [coordinator.Config].
 	RetainFromMs func(topic string) int64
 }
 

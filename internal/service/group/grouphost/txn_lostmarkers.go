@@ -194,7 +194,7 @@ func (h *TxnHost) replaceLostMarkers(ctx context.Context) (failure error) {
 	return failure
 }
 
-// endUnlessCoordinated ends a transaction, unless a coordinator is going to. records are those of this node, and newer than t.
+// endUnlessCoordinated ends a transaction, unless a coordinator is going to. records are this node's, and are newer than t.
 func (h *TxnHost) endUnlessCoordinated(ctx context.Context, t openTxn, records []txn.Record) error {
 	i := indexOfProducer(records, t.producer.ID)
 	if i < 0 {

@@ -20,7 +20,7 @@ import (
 type Cluster struct {
 	Env *service.Env
 
-	// Topics and Partition are those of backend.Backend.
+	// Topics and Partition work like the methods of those names in backend.Backend.
 	Topics    func() backend.Topics
 	Partition func(topic backend.TopicID, index int32) (*partition.Log, error)
 
@@ -40,7 +40,7 @@ func (c Cluster) Locate(topic string, index int32) (*backend.Topic, backend.Part
 	return t, t.Partitions[index], nil
 }
 
-// Lead returns the log of a partition that this node leads, and the leader epoch. Errors are those of
+// Lead returns the log of a partition that this node leads, and the leader epoch. It returns the errors of
 // backend.Backend.Partition.
 func (c Cluster) Lead(topic string, index int32) (*partition.Log, int32, error) {
 	t, p, err := c.Locate(topic, index)

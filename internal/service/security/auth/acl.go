@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// PatternType says how the name of an ACL is compared. The values are those of the Kafka protocol.
+// PatternType says how the name of an ACL is compared. The values are defined by the Kafka protocol.
 type PatternType int8
 
 // The pattern types. AnyPattern and Match are valid only in a [Filter].
@@ -21,7 +21,7 @@ const (
 
 func (p PatternType) String() string { return enumName(int8(p), "Any", "Match", "Literal", "Prefixed") }
 
-// Permission says whether an ACL allows or denies. The values are those of the Kafka protocol.
+// Permission says whether an ACL allows or denies. The values are defined by the Kafka protocol.
 type Permission int8
 
 // The permissions. AnyPermission is valid only in a [Filter].

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// SCRAM is a SCRAM mechanism. The values are those of the Kafka protocol.
+// SCRAM is a SCRAM mechanism. The values are defined by the Kafka protocol.
 type SCRAM int8
 
 // The SCRAM mechanisms.
@@ -95,7 +95,7 @@ func (c Credential) WithSaltedPassword(salted []byte) Credential {
 	return c
 }
 
-// Matches reports whether the credential is that of a password. It takes milliseconds.
+// Matches reports whether the credential was derived from a password. It takes milliseconds.
 func (c Credential) Matches(password string) bool {
 	derived, err := c.withPassword(password)
 	return err == nil && hmac.Equal(derived.StoredKey, c.StoredKey)

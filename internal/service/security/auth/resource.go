@@ -2,7 +2,7 @@ package auth
 
 import "strconv"
 
-// Operation is an ACL operation. The values are those of the Kafka protocol.
+// Operation is an ACL operation. The values are defined by the Kafka protocol.
 type Operation int8
 
 // The operations. AnyOperation is valid only in a [Filter].
@@ -29,7 +29,7 @@ func (o Operation) String() string {
 		"DescribeConfigs", "AlterConfigs", "IdempotentWrite", "CreateTokens", "DescribeTokens", "TwoPhaseCommit")
 }
 
-// ResourceType is the kind of a resource. The values are those of the Kafka protocol.
+// ResourceType is the kind of a resource. The values are defined by the Kafka protocol.
 type ResourceType int8
 
 // The resource types. AnyResource is valid only in a [Filter]. Tables are of type TopicResource.

@@ -21,7 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/security/sasl"
 )
 
-// Password is that of every user of a [Fixture].
+// Password is the password of every user of a [Fixture].
 const Password = "pässword,with=signs:too"
 
 // Basic returns an Authorization header.

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// OldestMinorVersion is that of the oldest Python 3 in which a worker runs.
+// OldestMinorVersion is the minor version of the oldest Python 3 in which a worker runs.
 const OldestMinorVersion = 14
 
 // Requirements returns the packages of an environment, in the versions that the tests use.

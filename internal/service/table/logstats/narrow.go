@@ -32,7 +32,7 @@ type Narrowed struct {
 	BytesRead int64
 }
 
-// Narrow returns the first range of a query in which a row may match. Its errors are those of the log.
+// Narrow returns the first range of a query in which a row may match. It returns the errors of the log.
 func (c *Cache) Narrow(ctx context.Context, q Query) (Narrowed, error) {
 	table, err := c.logs.Table(q.Bucket.Table)
 	if err != nil {

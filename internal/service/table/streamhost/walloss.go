@@ -11,7 +11,7 @@ import (
 
 // Loss says that a bucket was open when a WAL store was lost, so that its log may have gone back.
 type Loss struct {
-	// Change is that of the lost store's [WALRecord].
+	// Change is copied from the lost store's [WALRecord].
 	Change uint64 `json:"change"`
 	// End is the offset at which the log went on.
 	End int64 `json:"end"`

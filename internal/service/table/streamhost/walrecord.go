@@ -28,7 +28,7 @@ const (
 	walRecordVersion = 1
 )
 
-// WALRecord says where a cluster's WALs are. The zero value is that of a cluster that never had a WAL store.
+// WALRecord says where a cluster's WALs are. The zero value stands for a cluster that never had a WAL store.
 type WALRecord struct {
 	Version int `json:"v"`
 	// Change is higher than that of all earlier records.

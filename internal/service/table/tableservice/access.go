@@ -104,7 +104,7 @@ func authorizeNames(ctx context.Context, call string, rightsNames []string) erro
 }
 
 // authorizeRead authorizes a read by name, and then calls [Access.catchUpToRead]. It authorizes once more after that,
-// since this node may only then learn that the name is that of a table with its owner's rights.
+// since this node may only then learn that the name belongs to a table with its owner's rights.
 func (s *Access) authorizeRead(ctx context.Context, call, name string) error {
 	if err := s.authorize(ctx, call, name); err != nil {
 		return err

@@ -18,7 +18,7 @@
 //   - A writer's batches are acknowledged in the order of their submission, each once it is durable.
 //   - A write that names a table cannot be repeated once some of its buckets have refused it. So a rebuild lets such writes end before
 //     it seals the table.
-//   - A purge must find every copy of a row. places.go lists the places that can hold one, so add any new place there.
+//   - A purge must find every copy of a row. purgeplaces.go lists the places that can hold one, so add any new place there.
 //
 // # Locks
 //

@@ -21,7 +21,7 @@ type QueryableTable struct {
 	SchemaID int16
 	Schema   *arrow.Schema
 	Key      []string
-	// Query is that of a view, or empty.
+	// Query is the SQL text of a view, or empty.
 	Query string
 	// Plain is nil unless it is a plain view, which has no ID.
 	Plain *tablecatalog.PlainView

@@ -23,7 +23,7 @@ type RestChanges map[string]restChange
 
 type restChange struct {
 	isDropped bool
-	// name is the present one, and fields are those of a struct or a list of structs.
+	// name is the present one, and fields are the fields of a struct or a list of structs.
 	name   string
 	fields RestChanges
 }

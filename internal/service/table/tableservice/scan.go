@@ -149,5 +149,5 @@ func relay(from PeerScan, to Output, memory *scanMemory) error {
 	return err
 }
 
-// sizeInMemory is that of a message once its reader has decoded it.
+// sizeInMemory is the size in bytes of a message once its reader has decoded it.
 func sizeInMemory(m arrowbatch.Message) int64 { return max(int64(m.Size()), int64(m.DecodedSize())) }

@@ -18,7 +18,7 @@ import (
 
 // scanColumns is what a scan reads, tests and sends of each row.
 type scanColumns struct {
-	// schema is that of the stream: the columns of sent, and the change type if the ticket asks for it.
+	// schema is the Arrow schema of the stream: the columns of sent, and the change type if the ticket asks for it.
 	schema *arrow.Schema
 	// selected has the columns that are read: first those of sent, then those of tested that it lacks.
 	selected, sent, tested arrowcast.Version

@@ -89,9 +89,9 @@ type ReadResult struct {
 	Version *arrowcast.Version
 	// Changes has the change type of each of the Rows of a changelog.
 	Changes []byte
-	// CommitTimestamp, if known, is that of the last of the Rows, in ms since 1970.
+	// CommitTimestamp, if known, is the commit time of the last of the Rows, in ms since 1970.
 	CommitTimestamp *int64
-	// GapMs is that of [protocol.Batch].
+	// GapMs has the same meaning as in [protocol.Batch].
 	GapMs int64
 	Next  int64
 }

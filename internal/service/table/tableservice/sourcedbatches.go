@@ -19,14 +19,14 @@ import (
 type SourcedBatch struct {
 	// Rows has the table's newest schema.
 	Rows arrow.RecordBatch
-	// Changes and Omitted are those of flightrpc.PutBatch.
+	// Changes and Omitted have the same meaning as in flightrpc.PutBatch.
 	Changes, Omitted []byte
 	Source           arrowbatch.Source
-	// UnchangedSince is that of flightrpc.PutBatch. Upserts do not count where they commute.
+	// UnchangedSince has the same meaning as in flightrpc.PutBatch. Upserts do not count where they commute.
 	UnchangedSince *int64
-	// Verbatim is that of flightrpc.PutBatch.
+	// Verbatim has the same meaning as in flightrpc.PutBatch.
 	Verbatim bool
-	// Lock is that of flightrpc.PutBatch.
+	// Lock has the same meaning as in flightrpc.PutBatch.
 	Lock string
 	// OfView marks the rows of a view's own round. Its table takes no others.
 	OfView bool

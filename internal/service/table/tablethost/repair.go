@@ -12,7 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
-// RepairOptions are those of [Host.RepairSnapshot].
+// RepairOptions are the options of [Host.RepairSnapshot].
 type RepairOptions struct {
 	// Execute makes the changes. Quick compares only the sizes of files.
 	Execute, Quick bool

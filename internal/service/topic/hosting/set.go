@@ -114,7 +114,7 @@ func (s *Set) Close(context.Context) error {
 	return errors.Join(s.closePartitions(), s.closeEngine())
 }
 
-// Find returns the log of a partition that this node leads. The errors are those of [backend.Backend].
+// Find returns the log of a partition that this node leads. It returns the errors of [backend.Backend].
 func (s *Set) Find(id meta.TopicID, index int32) (*partition.Log, error) {
 	l, err := s.partitions.find(id, index)
 	if (err == nil && follows(l)) || (errors.Is(err, backend.ErrUnknownTopicID) && s.pending(id)) {

@@ -31,7 +31,7 @@ func (f *fixture) appendArrow(ctx context.Context, records batch.Batch) *partiti
 	return &partition.Append{BaseOffset: placed.First, LastOffset: placed.Last, AppendTime: placed.Timestamp}
 }
 
-// encodeArrow converts a Kafka batch to the columns of recordSchema. ceiling is that of the batch before it.
+// encodeArrow converts a Kafka batch to the columns of recordSchema. ceiling is the timestamp ceiling of the batch before it.
 func encodeArrow(t testing.TB, b batch.Batch, ceiling int64) arrowbatch.Batch {
 	columns := array.NewRecordBuilder(memory.DefaultAllocator, recordSchema)
 	add := func(column int, value []byte) {

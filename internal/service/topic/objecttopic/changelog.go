@@ -70,7 +70,7 @@ type changelogFormat struct {
 	// newestID returns the table's present version.
 	newestID func() int16
 	versions sync.Map // int16 to *changelogSchema
-	// stagedMs is that of the table's lifecycle. No record is older.
+	// stagedMs is copied from the table's lifecycle. No record is older.
 	stagedMs int64
 }
 

@@ -29,7 +29,7 @@ import (
 // While those tables are kept, a consumer that is behind reads on in them, and a lookup by time searches them. A consumer that asks for
 // the earliest offset is sent to the present table, whose changelog begins with all rows.
 type continued struct {
-	// Backend is that of the bucket, or vacant.
+	// Backend serves the bucket, or vacant.
 	partition.Backend
 	host  *Host
 	log   *partition.Log
@@ -223,7 +223,7 @@ func (c *continued) readEarlier(ctx context.Context, from int64, maxBytes int) (
 		bucket meta.BucketID
 		from   int64
 		epoch  int32
-		// schemaID is that of the present table.
+		// schemaID is the schema version of the present table.
 		schemaID int16
 	}
 	present, err := c.host.o.Tables.Table(c.log.Topic())

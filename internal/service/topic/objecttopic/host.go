@@ -108,7 +108,7 @@ func (h *Host) Close(ctx context.Context) error {
 	return h.loop.Stop(ctx)
 }
 
-// Find returns the log of a partition whose bucket is open or idle on this node. It does not wait. The errors are those of
+// Find returns the log of a partition whose bucket is open or idle on this node. It does not wait. It returns the errors of
 // [backend.Backend].
 func (h *Host) Find(id meta.TopicID, index int32) (*partition.Log, error) {
 	return h.find(id, index, true)

@@ -47,7 +47,7 @@ func (b *tabletBackend) find(ctx context.Context, ts int64) (partition.ListedOff
 	if err != nil {
 		return noOffset, err
 	}
-	// The record is in the batch at low, unless the ceiling is that of a record that was deleted or compacted.
+	// The record is in the batch at low, unless the ceiling comes from a record that was deleted or compacted.
 	found, err := b.scan(ctx, low, end, ts)
 	if err == nil && newest && found.Timestamp < ts && low > start {
 		found, err = b.scan(ctx, start, end, ts)

@@ -141,7 +141,7 @@ func (b *tabletBackend) offsetByAge(ctx context.Context, retentionMs int64) (int
 }
 
 // firstUnexpired returns the first batch of [from, to) with a timestamp of at least cutoff, or where it stopped looking. It is the
-// one at from, unless the ceilings are those of a record that was deleted.
+// one at from, unless the ceilings come from a record that was deleted.
 func (b *tabletBackend) firstUnexpired(ctx context.Context, from, to, cutoff int64) (int64, error) {
 	generation := b.cleaning.generation.Load()
 	for began := time.Now(); from < to && time.Since(began) < scanTime; {

@@ -15,7 +15,7 @@ import (
 //
 //	tiered/CLUSTER/TOPIC-ID/PARTITION/BASE_END_EPOCH_TIMESTAMP_BYTES_VERSION.segment
 //
-// VERSION is that of the partition's checkpoint at the upload. Below metadata level 10 it is left out, with its underscore.
+// VERSION is the version of the partition's checkpoint at the upload. Below metadata level 10 it is left out, with its underscore.
 // The object holds BYTES bytes of record batches, exactly as in a .log file, followed by its index. Numbers are big-endian.
 //
 //	"TMTS" | version u32 = 2 | chunks u32 | aborted u32 | epochs u32 | snapshot bytes u32

@@ -94,7 +94,7 @@ func StartOn(t *testing.T, level meta.Level, metadata meta.Backend, store objsto
 	return n
 }
 
-// Epoch is that of the node's process.
+// Epoch returns the epoch of the node's process.
 func (n *Node) Epoch() int64 { return n.member.Epoch() }
 
 func (n *Node) startHost() {
