@@ -160,7 +160,7 @@ func (c *session) writeTogether(portals []*portal) (counts []int64, err error) {
 	}
 	c.isWriting.Store(true)
 	inWorkers := func() (err error) {
-		if portals[0].statement.tokens.changeVerb() == "insert" && c.server.o.SQL.Writes().JoinsBatches() {
+		if portals[0].statement.tokens.changeVerb() == "insert" {
 			counts, err = c.insertInWorkers(portals)
 		}
 		return err
@@ -206,11 +206,11 @@ func (c *session) insertInWorkers(portals []*portal) ([]int64, error) {
 	on := c.newCall()
 	defer on.cancel(nil)
 	results := make([]*rows, len(portals))
-	runAll := func(ctx context.Context) error {
+	runAll := func(ctx context.Context, together *sqlserver.Batch) error {
 		var size uint64
 		for i, p := range portals {
 			results[i] = &rows{call: &call{ctx: ctx, cancel: on.cancel, warnings: on.warnings}}
-			if err := c.receiveWrite(results[i], p); err != nil {
+			if err := c.receiveWrite(results[i], p, together); err != nil {
 				return err
 			}
 			size += sizeOf(results[i].batches)
@@ -220,7 +220,7 @@ func (c *session) insertInWorkers(portals []*portal) ([]int64, error) {
 		}
 		return nil
 	}
-	if err := c.work(on, func() error { return c.server.o.SQL.Writes().Together(on.ctx, runAll) }); err != nil {
+	if err := c.work(on, func() error { return c.server.o.SQL.Together(on.ctx, runAll) }); err != nil {
 		return nil, err
 	}
 	counts := make([]int64, len(portals))

@@ -64,11 +64,11 @@ func (c *session) answer(r *rows, st *statement, values []pgtypes.Value) error {
 			}
 		}
 	}
-	err = c.startInWorker(r, st.tokens, st.parameters, values)
+	err = c.startInWorker(r, st.tokens, st.parameters, values, nil)
 	// A value without a type is tried as text, which saves a request to a worker, but is ambiguous in places such as $1 + 1.
 	if err != nil && st.hasUntypedParameters() && strings.HasPrefix(err.Error(), "Binder Error") {
 		if _, describeErr := c.describeIn(r.call.ctx, st); describeErr == nil {
-			err = c.startInWorker(r, st.tokens, st.parameters, values)
+			err = c.startInWorker(r, st.tokens, st.parameters, values, nil)
 		}
 	}
 	if err != nil {
@@ -86,7 +86,7 @@ func (c *session) changeAll(changes []settingChange) error {
 	return nil
 }
 
-func (c *session) startInWorker(r *rows, t tokens, types []uint32, values []pgtypes.Value) error {
+func (c *session) startInWorker(r *rows, t tokens, types []uint32, values []pgtypes.Value, together *sqlserver.Batch) error {
 	parameters, err := boundParameters(t, types, values)
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (c *session) startInWorker(r *rows, t tokens, types []uint32, values []pgty
 		return err
 	}
 	return r.start(func(ctx context.Context, out sqlserver.Output) error {
-		return c.server.o.SQL.RunInWorker(ctx, request, out)
+		return c.server.o.SQL.RunInWorker(ctx, request, together, out)
 	})
 }
 

@@ -109,7 +109,7 @@ func (c *session) runInWorker(p *portal) (*rows, error) {
 		return nil, err
 	}
 	r := &rows{call: c.newCall()}
-	if err := c.work(r.call, func() error { return c.receiveWrite(r, p) }); err != nil {
+	if err := c.work(r.call, func() error { return c.receiveWrite(r, p, nil) }); err != nil {
 		r.close()
 		return nil, err
 	}
@@ -125,9 +125,9 @@ func (c *session) typeParameters(st *statement) (err error) {
 }
 
 // receiveWrite runs a write in a worker, and gives r its whole result.
-func (c *session) receiveWrite(r *rows, p *portal) error {
+func (c *session) receiveWrite(r *rows, p *portal, together *sqlserver.Batch) error {
 	r.call.ctx = sqlserver.WithWrites(r.call.ctx)
-	err := c.startInWorker(r, c.withoutDataClause(p.statement.tokens), p.statement.parameters, p.values)
+	err := c.startInWorker(r, c.withoutDataClause(p.statement.tokens), p.statement.parameters, p.values, together)
 	for r.next != nil {
 		r.receive()
 	}

@@ -14,8 +14,8 @@
 //
 // # Locks
 //
-// A request first takes a place in the channel Pool.slots, and holds it until it ends. Pool.mu guards the lists of workers. The cache
-// has a mutex of its own, and takes no other lock under it.
+// A request first takes a place in the channel Pool.slots, and holds it until it ends. A [Lease] holds one for several requests.
+// Pool.mu guards the lists of workers. The cache has a mutex of its own, and takes no other lock under it.
 //
 // # Caches
 //

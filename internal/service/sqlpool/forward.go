@@ -47,7 +47,7 @@ func (p *Pool) forward(ctx context.Context, r request, handle replyFunc) error {
 	if p.o.Forward == nil {
 		return ErrOff
 	}
-	statement, err := json.Marshal(forwarded{Request: r, ReadsNoTable: r.ReadsNoTable})
+	statement, err := json.Marshal(forwarded{Request: r, ReadsNoTable: r.mayTakeExtraSlot()})
 	if err != nil {
 		return err
 	}

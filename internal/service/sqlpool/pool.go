@@ -71,6 +71,8 @@ type Statement struct {
 	View json.RawMessage `json:"view,omitempty"`
 	// ReadsNoTable lets the statement have one worker beyond [Options.Workers], so that tools can connect during slow queries.
 	ReadsNoTable bool `json:"-"`
+	// Lease, unless it is nil or not acquired, spares the statement the wait for a worker.
+	Lease *Lease `json:"-"`
 	// OnBegin, unless nil, is called in the caller's goroutine once the statement has a worker that is ready.
 	OnBegin func() `json:"-"`
 }
@@ -232,11 +234,7 @@ func (p *Pool) use(ctx context.Context, s Statement, request func(w *worker, end
 			p.o.Finished(outcomeOf(err), time.Since(began))
 		}
 	}()
-	slot, err := p.takeSlot(ctx, s.ReadsNoTable)
-	if err != nil {
-		return err
-	}
-	w, err := p.acquire(ctx, slot)
+	w, slot, err := p.takeWorker(ctx, s)
 	if err != nil {
 		return err
 	}

@@ -33,12 +33,12 @@ func (s *Server) ExecutePrepared(ctx context.Context, prepared []byte, values Va
 		return 0, err
 	case values == nil:
 		return s.Execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters})
-	case sqlwrite.IsInsert(h.Query) && s.writes != nil && s.writes.JoinsBatches():
+	case sqlwrite.IsInsert(h.Query) && s.writes != nil:
 		return s.insertTogether(ctx, h, values)
 	}
 	done := 0
 	err = values(func(sets arrow.RecordBatch) error {
-		return s.executeEach(ctx, h, sets, func(count int64) {
+		return s.executeEach(ctx, h, sets, nil, func(count int64) {
 			rows += count
 			done++
 		})
@@ -49,17 +49,17 @@ func (s *Server) ExecutePrepared(ctx context.Context, prepared []byte, values Va
 	return rows, err
 }
 
-func (s *Server) executeEach(ctx context.Context, h handle, sets arrow.RecordBatch, done func(rows int64)) error {
+func (s *Server) executeEach(ctx context.Context, h handle, sets arrow.RecordBatch, batch *Batch, done func(rows int64)) error {
 	for row := range sets.NumRows() {
 		bound := Binder{handle: h}
 		if err := bound.keep(sets.NewSlice(row, row+1)); err != nil {
 			return err
 		}
-		rows, err := s.Execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: bound.handle.Parameters})
+		result, err := s.execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: bound.handle.Parameters}, batch, maxReturnedBytes)
 		if err != nil {
 			return err
 		}
-		done(rows)
+		done(result.Rows)
 	}
 	return nil
 }
@@ -84,10 +84,10 @@ func (s *Server) insertTogether(ctx context.Context, h handle, values Values) (r
 	if err != nil {
 		return 0, err
 	}
-	runAll := func(ctx context.Context) error {
+	runAll := func(ctx context.Context, batch *Batch) error {
 		rows = 0
 		for _, sets := range all {
-			if err := s.executeEach(ctx, h, sets, func(count int64) { rows += count }); err != nil {
+			if err := s.executeEach(ctx, h, sets, batch, func(count int64) { rows += count }); err != nil {
 				return err
 			}
 		}
@@ -95,9 +95,9 @@ func (s *Server) insertTogether(ctx context.Context, h handle, values Values) (r
 	}
 	inWorkers := func() error {
 		if executions == 1 {
-			return runAll(ctx)
+			return runAll(ctx, nil)
 		}
-		return s.writes.Together(ctx, runAll)
+		return s.Together(ctx, runAll)
 	}
 	d := sqlwrite.Parse(h.Query, false)
 	var sets [][]pgtypes.Value
@@ -159,13 +159,24 @@ func isPlainParameter(field arrow.Field) bool {
 	return arrow.IsSignedInteger(field.Type.ID())
 }
 
-// batchOf returns nil unless ctx is that of [sqlwrite.Service.Together].
-func batchOf(ctx context.Context) (*sqlpool.Batch, error) {
-	pending, isBatch := sqlwrite.BatchState(ctx)
-	switch {
-	case !isBatch:
-		return nil, nil
-	case pending == nil:
+// Batch is one attempt at storing the rows of several executions together.
+type Batch struct {
+	attempt *sqlwrite.Attempt
+	lease   *sqlpool.Lease
+}
+
+// Together is [sqlwrite.Service.Together] for executions that run in workers.
+func (s *Server) Together(ctx context.Context, run func(context.Context, *Batch) error) error {
+	lease := s.workers.NewLease()
+	return s.writes.Together(ctx, lease, func(ctx context.Context, attempt *sqlwrite.Attempt) error {
+		return run(ctx, &Batch{attempt: attempt, lease: lease})
+	})
+}
+
+// forWorker returns what the earlier executions have written.
+func (b *Batch) forWorker() (*sqlpool.Batch, error) {
+	pending := b.attempt.PendingRows()
+	if pending == nil {
 		return &sqlpool.Batch{}, nil
 	}
 	rows, err := encodeParameters(pending)

@@ -46,7 +46,7 @@ func (s *Server) parseDirect(query string, parameters []byte) *sqlwrite.Direct {
 func (s *Server) executeDirect(ctx context.Context, d *sqlwrite.Direct, query string) (int64, error) {
 	rows, err := s.writes.Run(ctx, d, s.NewSession(clientID(ctx)))
 	err = OrInWorker(err, func() error {
-		done, err := s.executeInWorker(ctx, sqlpool.Statement{Query: query}, maxReturnedBytes)
+		done, err := s.executeInWorker(ctx, sqlpool.Statement{Query: query}, nil, maxReturnedBytes)
 		rows = done.Rows
 		return err
 	})

@@ -209,8 +209,8 @@ func (s *Selection) Bind(values arrow.RecordBatch) func(context.Context, Output)
 }
 
 // RunInWorker is [Server.Run] for a statement that only a worker may answer.
-func (s *Server) RunInWorker(ctx context.Context, st sqlpool.Statement, out Output) error {
-	return s.explainNoWorker(ctx, st.Query, s.runStatement(ctx, st, out, out))
+func (s *Server) RunInWorker(ctx context.Context, st sqlpool.Statement, batch *Batch, out Output) error {
+	return s.explainNoWorker(ctx, st.Query, s.runStatement(ctx, st, batch, out, out))
 }
 
 // DescribeInWorker returns the schemas of a statement that only a worker may answer.

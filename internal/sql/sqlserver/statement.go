@@ -200,7 +200,7 @@ func (s *Server) statementInfo(ctx context.Context, h handle, d descriptor) (*fl
 	}
 	// A write runs now, because a driver may fetch its ticket twice or never.
 	if described.Write != nil || CommandOf(described.Result) != "" {
-		done, err := s.execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters}, maxTicketBytes)
+		done, err := s.execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters}, nil, maxTicketBytes)
 		if err != nil {
 			return nil, err
 		}

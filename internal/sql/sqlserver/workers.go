@@ -79,18 +79,18 @@ func (s *Server) describeStatement(ctx context.Context, statement sqlpool.Statem
 }
 
 func (s *Server) runInWorker(ctx context.Context, h handle, out Output) error {
-	return s.runStatement(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters}, &clientOutput{ctx: ctx, out: out}, out)
+	return s.runStatement(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters}, nil, &clientOutput{ctx: ctx, out: out}, out)
 }
 
 // runStatement has a worker send the rows of a query to result, or the count of a write to count.
-func (s *Server) runStatement(ctx context.Context, statement sqlpool.Statement, result, count Output) error {
+func (s *Server) runStatement(ctx context.Context, statement sqlpool.Statement, batch *Batch, result, count Output) error {
 	if s.workers == nil {
 		return errWorkersOff
 	}
 	if ctx.Value(writesKey{}) == nil {
 		return s.workers.Run(ctx, statement, result)
 	}
-	done, err := s.runOrWrite(ctx, statement, result, maxReturnedBytes)
+	done, err := s.runOrWrite(ctx, statement, batch, result, maxReturnedBytes)
 	if err != nil || done == nil {
 		return err
 	}

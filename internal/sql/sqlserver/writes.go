@@ -62,28 +62,28 @@ func (s *Server) OpenWrite(ctx context.Context, r sqlwrite.Request, schema *arro
 
 // Execute runs a statement that writes, with or without [WithWrites], and returns the number of its rows. It refuses a query.
 func (s *Server) Execute(ctx context.Context, statement sqlpool.Statement) (rows int64, _ error) {
-	done, err := s.execute(ctx, statement, maxReturnedBytes)
+	done, err := s.execute(ctx, statement, nil, maxReturnedBytes)
 	return done.Rows, err
 }
 
 // execute refuses a statement whose RETURNING gives more than some bytes.
-func (s *Server) execute(ctx context.Context, statement sqlpool.Statement, maxReturned int) (written, error) {
+func (s *Server) execute(ctx context.Context, statement sqlpool.Statement, batch *Batch, maxReturned int) (written, error) {
 	if d := s.parseDirect(statement.Query, statement.Parameters); d != nil {
 		rows, err := s.executeDirect(ctx, d, statement.Query)
 		return written{Command: d.Command, Rows: rows}, err
 	}
-	done, err := s.executeInWorker(ctx, statement, maxReturned)
+	done, err := s.executeInWorker(ctx, statement, batch, maxReturned)
 	return done, (&needsWorker{reason: invalid(sqlquery.Supported)}).refusal(err)
 }
 
-func (s *Server) executeInWorker(ctx context.Context, statement sqlpool.Statement, maxReturned int) (written, error) {
+func (s *Server) executeInWorker(ctx context.Context, statement sqlpool.Statement, batch *Batch, maxReturned int) (written, error) {
 	if err := sqlquery.CheckText(statement.Query); err != nil {
 		return written{}, classified(err)
 	}
 	if s.workers == nil {
 		return written{}, errWorkersOff
 	}
-	done, err := s.runOrWrite(ctx, statement, noQuery{}, maxReturned)
+	done, err := s.runOrWrite(ctx, statement, batch, noQuery{}, maxReturned)
 	if err != nil {
 		return written{}, err
 	}
@@ -97,21 +97,31 @@ var errNoWrite = invalid("the statement is a query, and was sent as an update")
 func (noQuery) Begin(*arrow.Schema) error    { return errNoWrite }
 func (noQuery) Send(arrow.RecordBatch) error { return errNoWrite }
 
-// runOrWrite sends the result of a query to out and returns nil, or stores the rows of a write.
-func (s *Server) runOrWrite(ctx context.Context, statement sqlpool.Statement, out Output, maxReturned int) (done *written, err error) {
-	if statement.Batch, err = batchOf(ctx); err != nil {
-		return nil, err
-	}
-	err = s.writes.Retry(ctx, func(ctx context.Context) error {
-		w := &workerOutput{server: s, ctx: ctx, query: out, maxReturned: maxReturned}
+// runOrWrite sends the result of a query to out and returns nil, or stores the rows of a write. batch may be nil.
+func (s *Server) runOrWrite(ctx context.Context, statement sqlpool.Statement, batch *Batch, out Output, maxReturned int) (done *written, err error) {
+	run := func(ctx context.Context, attempt *sqlwrite.Attempt) error {
+		w := &workerOutput{server: s, ctx: ctx, attempt: attempt, query: out, maxReturned: maxReturned}
 		err := s.workers.RunOrWrite(ctx, statement, w, w.beginWrite)
+		if batch == nil {
+			statement.Lease.Release() // before the commit, since a rebuild may take long
+		}
 		if w.write == nil {
 			return err
 		}
 		done = &written{Command: w.request.Command, Returned: w.returned}
-		done.Rows, err = w.write.Finish(err) // after the worker is free, since a rebuild may take long
+		done.Rows, err = w.write.Finish(err)
 		return err
-	})
+	}
+	if batch == nil {
+		statement.Lease = s.workers.NewLease()
+		err = s.writes.Retry(ctx, statement.Lease, run)
+		return done, err
+	}
+	statement.Lease = batch.lease
+	if statement.Batch, err = batch.forWorker(); err != nil {
+		return nil, err
+	}
+	err = run(ctx, batch.attempt)
 	return done, err
 }
 
@@ -119,6 +129,7 @@ func (s *Server) runOrWrite(ctx context.Context, statement sqlpool.Statement, ou
 type workerOutput struct {
 	server      *Server
 	ctx         context.Context
+	attempt     *sqlwrite.Attempt
 	query       Output
 	request     *workerWrite // nil for a query
 	write       sqlwrite.Statement
@@ -141,7 +152,7 @@ func (w *workerOutput) Begin(schema *arrow.Schema) (err error) {
 			return err
 		}
 	}
-	w.write, err = w.server.OpenWrite(w.ctx, w.request.Request, schema)
+	w.write, err = w.attempt.Open(w.ctx, w.request.Request, schema)
 	return err
 }
 

@@ -29,14 +29,15 @@ const (
 // through a [load].
 type atomicWrite struct {
 	service *Service
+	attempt *Attempt
 	ctx     context.Context
 	table   *tablecatalog.Table
-	// schema is that of the held and staged rows. With hasChanges it is a [changeSchema].
+	// schema describes the held and staged rows. With hasChanges it is a [changeSchema].
 	schema     *arrow.Schema
 	hasChanges bool
 	// keys is nil if the rows are appended or merged, whatever the table has.
 	keys   *keyCheck
-	memory reservation
+	memory *reservation
 	rows   int64
 	// bytes is the size of all rows, and largestBytes that of the largest batch.
 	bytes, largestBytes int64
@@ -51,7 +52,8 @@ type atomicWrite struct {
 }
 
 // openWrite checks a statement that adds rows with some of a table's columns. The write must be closed.
-func (s *Service) openWrite(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (*atomicWrite, error) {
+func (a *Attempt) openWrite(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (*atomicWrite, error) {
+	s := a.service
 	if err := s.authorize(ctx, t.Name, auth.Write); err != nil {
 		return nil, err
 	}
@@ -61,22 +63,30 @@ func (s *Service) openWrite(ctx context.Context, t *tablecatalog.Table, schema *
 	if err := s.o.Tables.Access.AwaitInterruptedLoads(ctx, t.Name); err != nil {
 		return nil, failure(err, noRowStored, false)
 	}
-	if stopped := s.stoppedLoads(t); len(stopped) > 0 { // this may be the client's retry
-		return nil, invalidAs("42000", "table %q has only a part of an earlier INSERT or COPY. %s", t.Name, s.stoppedAdvice(t.Name, stopped[0]))
+	if err := s.checkNoStoppedLoad(t); err != nil {
+		return nil, err
 	}
-	l := lockingLoad(ctx)
-	if l != nil && l.target.ID != t.ID {
+	if a.lock != nil && a.lock.target.ID != t.ID {
 		return nil, conflict(t)
 	}
-	return &atomicWrite{service: s, ctx: ctx, table: t, schema: schema, memory: reservation{budgets: s.o.Memory}, load: l}, nil
+	return &atomicWrite{service: s, attempt: a, ctx: ctx, table: t, schema: schema, memory: a.memory, load: a.lock}, nil
 }
 
-// openChanges is [Service.openWrite] for a statement that replaces and deletes rows of a primary-key table.
-func (s *Service) openChanges(ctx context.Context, t *tablecatalog.Table) (*atomicWrite, error) {
-	w, err := s.openWrite(ctx, t, changeSchema(t.Newest().Schema))
+// checkNoStoppedLoad refuses new rows for a table that has a part of a load, since they may be the client's retry.
+func (s *Service) checkNoStoppedLoad(t *tablecatalog.Table) error {
+	stopped := s.stoppedLoads(t)
+	if len(stopped) == 0 {
+		return nil
+	}
+	return invalidAs("42000", "table %q has only a part of an earlier INSERT or COPY. %s", t.Name, s.stoppedAdvice(t.Name, stopped[0]))
+}
+
+// openChanges is [Attempt.openWrite] for a statement that replaces and deletes rows of a primary-key table.
+func (a *Attempt) openChanges(ctx context.Context, t *tablecatalog.Table) (*atomicWrite, error) {
+	w, err := a.openWrite(ctx, t, changeSchema(t.Newest().Schema))
 	if err == nil {
 		w.hasChanges = true
-		w.keys = s.newKeyCheck(ctx, t)
+		w.keys = a.service.newKeyCheck(ctx, t)
 	}
 	return w, err
 }
@@ -157,7 +167,7 @@ func sizeOf(rows arrow.RecordBatch) (size int64) {
 	return arrowbatch.MaxBytes
 }
 
-// heldRows returns them as one batch.
+// heldRows returns the held rows as one batch.
 func (w *atomicWrite) heldRows() arrow.RecordBatch {
 	w.held = []arrow.RecordBatch{arrowbatch.Concatenate(w.schema, w.held)}
 	return w.held[0]
@@ -197,8 +207,8 @@ func (w *atomicWrite) stageHeld() error {
 	return w.load.add(rows)
 }
 
-// stageAll returns once the staged table has all rows. They then take no memory, so a statement that waits for the lock keeps none
-// from its holder.
+// stageAll returns once the staged table has all rows, and releases their memory. The holder of the table's lock may need that
+// memory while this statement waits for the lock.
 func (w *atomicWrite) stageAll() error {
 	if err := w.stageHeld(); err != nil {
 		return err
@@ -264,13 +274,18 @@ func (w *atomicWrite) commitLoad() error {
 	if err := w.reserve(w.largestBytes); err != nil {
 		return err
 	}
-	if w.keys == nil { // the commit takes the lock
+	if w.keys == nil && w.load.updatedKeys == nil { // no check depends on the stored rows, so the commit can take the lock
 		return w.load.commit(w.rows)
 	}
 	if err := w.load.lock(); err != nil {
 		return err
 	}
-	if err := w.keys.checkUnchanged(w.eachBatch); err != nil {
+	if w.keys != nil {
+		if err := w.keys.checkUnchanged(w.eachBatch); err != nil {
+			return err
+		}
+	}
+	if err := w.load.checkKeysRemain(w.eachBatch); err != nil {
 		return err
 	}
 	return w.load.commit(w.rows)

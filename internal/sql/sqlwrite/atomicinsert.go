@@ -20,13 +20,13 @@ type atomicInsert struct {
 }
 
 // openInsert is [Service.Open] for an INSERT or COPY. Unless it upserts, or the table has a merge rule, the keys must be new.
-func (s *Service) openInsert(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, upserts bool) (*atomicInsert, error) {
+func (a *Attempt) openInsert(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, upserts bool) (*atomicInsert, error) {
 	columns := routing.WriteSchema(t.Options, t.Newest().Schema, schema)
-	needsNewKeys := t.Keyed() && t.Options.Merge == protocol.MergeLast && !upserts && tablecatalog.HasLocks(s.o.Meta.View())
+	needsNewKeys := t.Keyed() && t.Options.Merge == protocol.MergeLast && !upserts
 	if needsNewKeys {
 		columns = t.Newest().Schema
 	}
-	w, err := s.openWrite(ctx, t, columns)
+	w, err := a.openWrite(ctx, t, columns)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (s *Service) openInsert(ctx context.Context, t *tablecatalog.Table, schema 
 		return nil, err
 	}
 	if needsNewKeys {
-		w.keys = s.newKeyCheck(ctx, t)
+		w.keys = a.service.newKeyCheck(ctx, t)
 	}
 	return &atomicInsert{atomicWrite: w, converter: converter, upserts: upserts}, nil
 }
@@ -88,7 +88,7 @@ func (w *atomicInsert) repeatedKey(key string) error {
 
 func (w *atomicInsert) storeOrRestart() error {
 	err := w.service.conflictIfReplaced(w.table, w.store(w.repeatedKey))
-	if !isConflict(err) || lockingLoad(w.ctx) != nil { // then the attempt as a whole is repeated
+	if !isConflict(err) || w.attempt.lock != nil { // then the attempt as a whole is repeated
 		return err
 	}
 	w.memory.release()
@@ -97,11 +97,11 @@ func (w *atomicInsert) storeOrRestart() error {
 			return err
 		}
 	}
-	return w.service.retryAfter(w.ctx, err, w.restart)
+	return w.attempt.retryAfter(w.ctx, err, noWorker{}, w.restart)
 }
 
 // restart gives the rows to a new statement for the table as it is now, or for its successor. That converts and checks them again.
-func (w *atomicInsert) restart(ctx context.Context) error {
+func (w *atomicInsert) restart(ctx context.Context, a *Attempt) error {
 	t, err := w.service.successor(w.table)
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (w *atomicInsert) restart(ctx context.Context) error {
 		}
 	}
 	schema := renames.Schema(w.schema)
-	next, err := w.service.openInsert(ctx, t, schema, w.upserts)
+	next, err := a.openInsert(ctx, t, schema, w.upserts)
 	if err != nil {
 		return err
 	}

@@ -24,44 +24,38 @@ func IsInsert(text string) bool {
 	return p.is("insert")
 }
 
-// JoinsBatches reports whether [Service.Together] may be used. A worker on a node of release 0.10.0 would not say that a statement reads its table.
-func (s *Service) JoinsBatches() bool { return tablecatalog.HasLocks(s.o.Meta.View()) }
-
-// Together stores as one statement the rows of all INSERTs that run opens with its context. They must have the same text, and
-// follow each other. After a conflict, run is called again.
-func (s *Service) Together(ctx context.Context, run func(context.Context) error) error {
-	return s.Retry(ctx, func(ctx context.Context) error {
-		b := &batch{ctx: ctx}
-		return b.finish(run(context.WithValue(ctx, batchKey{}, b)))
+// Together stores as one statement the rows of all INSERTs that run opens with its attempt. They must have the same text, and
+// follow each other. After a conflict, run is called again, and then all its executions share worker.
+func (s *Service) Together(ctx context.Context, worker Worker, run func(context.Context, *Attempt) error) error {
+	return s.Retry(ctx, worker, func(ctx context.Context, a *Attempt) error {
+		a.batch = &batch{ctx: ctx, attempt: a}
+		err := run(ctx, a)
+		worker.Release()
+		return a.batch.finish(err)
 	})
 }
 
-type batchKey struct{}
-
 // batch is the one write of several executions. The first sets write, and insert if it is a plain INSERT.
 type batch struct {
-	ctx    context.Context // which outlasts those of the executions
-	write  *atomicWrite
-	insert *atomicInsert
+	ctx     context.Context // outlasts the contexts of the executions
+	attempt *Attempt
+	write   *atomicWrite
+	insert  *atomicInsert
 }
 
-func batchOf(ctx context.Context) *batch {
-	b, _ := ctx.Value(batchKey{}).(*batch)
-	return b
-}
-
-// BatchState reports whether ctx is that of [Service.Together]. Its rows, which may be nil, replace those of their keys for the next execution.
-func BatchState(ctx context.Context) (pending arrow.RecordBatch, isBatch bool) {
-	b := batchOf(ctx)
+// PendingRows returns the rows of the earlier executions of a batch, which replace the stored rows of their keys for the next
+// execution. It may return nil.
+func (a *Attempt) PendingRows() arrow.RecordBatch {
+	b := a.batch
 	if b == nil || b.write == nil || b.write.pending == nil {
-		return nil, b != nil
+		return nil
 	}
-	pending, _ = splitChanges(b.write.pending.rows, true)
-	return pending, true
+	pending, _ := splitChanges(b.write.pending.rows, true)
+	return pending
 }
 
 // open returns the next execution.
-func (b *batch) open(s *Service, t *tablecatalog.Table, r Request, schema *arrow.Schema) (_ Statement, err error) {
+func (b *batch) open(t *tablecatalog.Table, r Request, schema *arrow.Schema) (_ Statement, err error) {
 	switch {
 	case r.Command != Insert:
 		return nil, invalid("the command %.40q cannot be a part of a batch", r.Command)
@@ -70,12 +64,12 @@ func (b *batch) open(s *Service, t *tablecatalog.Table, r Request, schema *arrow
 	case b.write != nil && (b.write.table.ID != t.ID || b.write.table.Newest().ID != t.Newest().ID):
 		return nil, conflict(b.write.table)
 	case len(r.Actions) > 0:
-		return b.openChange(s, t, r, schema)
+		return b.openChange(t, r, schema)
 	case b.write != nil:
 		b.insert.converter, err = newRowConverter(schema, t, b.write.schema)
 		return &execution{batch: b, add: b.insert.Add}, err
 	}
-	if b.insert, err = s.openInsert(b.ctx, t, schema, r.Upserts); err != nil {
+	if b.insert, err = b.attempt.openInsert(b.ctx, t, schema, r.Upserts); err != nil {
 		return nil, err
 	}
 	b.write = b.insert.atomicWrite
@@ -83,8 +77,8 @@ func (b *batch) open(s *Service, t *tablecatalog.Table, r Request, schema *arrow
 }
 
 // openChange keeps the offsets of the first execution, so the commit checks each key from before any read of it.
-func (b *batch) openChange(s *Service, t *tablecatalog.Table, r Request, schema *arrow.Schema) (Statement, error) {
-	c, err := s.openChange(b.ctx, t, r, schema)
+func (b *batch) openChange(t *tablecatalog.Table, r Request, schema *arrow.Schema) (Statement, error) {
+	c, err := b.attempt.openChange(b.ctx, t, r, schema)
 	if err != nil {
 		return nil, err
 	}

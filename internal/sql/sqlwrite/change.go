@@ -83,12 +83,9 @@ func (s selection) of(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
 	return s.converter.Convert(array.NewRecordBatch(s.schema, columns, rows.NumRows()))
 }
 
-var errUpgrading = unsupported("this statement needs every node of the cluster to run release 0.11.0 or later")
-
-func (s *Service) openChange(ctx context.Context, t *tablecatalog.Table, r Request, schema *arrow.Schema) (_ *change, err error) {
+func (a *Attempt) openChange(ctx context.Context, t *tablecatalog.Table, r Request, schema *arrow.Schema) (_ *change, err error) {
+	s := a.service
 	switch {
-	case !tablecatalog.HasLocks(s.o.Meta.View()):
-		return nil, errUpgrading
 	case r.SchemaID != t.Newest().ID:
 		return nil, conflict(t)
 	case schema.NumFields() == 0 || schema.Field(0).Type.ID() != arrow.INT32:
@@ -98,19 +95,19 @@ func (s *Service) openChange(ctx context.Context, t *tablecatalog.Table, r Reque
 	if err := c.bind(t, r, schema); err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(r.Actions, func(a Action) bool { return a.Removes }) {
+	if slices.ContainsFunc(r.Actions, func(action Action) bool { return action.Removes }) {
 		if err := s.authorizeRemoval(ctx, t); err != nil {
 			return nil, err
 		}
 	}
-	if slices.ContainsFunc(r.Actions, func(a Action) bool { return len(a.Columns) == 0 }) {
+	if slices.ContainsFunc(r.Actions, func(action Action) bool { return len(action.Columns) == 0 }) {
 		s.o.Tables.Access.AuditDelete(ctx, t.Name)
 	}
 	if !t.Keyed() {
-		c.write, err = s.openWrite(ctx, t, t.Newest().Schema)
+		c.write, err = a.openWrite(ctx, t, t.Newest().Schema)
 		return c, err
 	}
-	if c.write, err = s.openChanges(ctx, t); err != nil {
+	if c.write, err = a.openChanges(ctx, t); err != nil {
 		return nil, err
 	}
 	c.write.keys.setReadAt(r.ReadAt)
@@ -256,6 +253,7 @@ func (c *change) Finish(cause error) (int64, error) {
 	switch {
 	case err != nil:
 	case c.removedRows > 0:
+		w.memory.releaseKept() // a rebuild has memory of its own, and may take long
 		err = c.rebuildLog()
 	default:
 		err = w.store(c.repeatedKey)

@@ -5,21 +5,20 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -230,12 +229,50 @@ func TestABatchAppliesItsParametersInOrderAndCountsEach(t *testing.T) {
 	})
 }
 
-func TestBesideThePreviousReleaseAnInsertUpsertsAndAnUpdateIsRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := hosttest.Start(t, meta.LevelRelease0110-1)
-		r := newRig(t, n, n.Meta, n.Catalog)
-		r.createNoted(fourBuckets)
-		r.expect("insert into t (id, n) values (1, 1), (2, 1), (3, 1)", ok, updateAll, "0A000")
-		require.Equal(t, "[1,1,null]", r.rows("t")[0])
+func TestStatementsByKeyGiveTheSameResultsInSlices(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.expect("create table t (id bigint primary key, n bigint, note text)", ok)
+		const keys, noteBytes = 24, 300 << 10 // several batches of given rows, and several slices of stored ones
+		run := func(statement string, sets [][]pgtypes.Value) []int64 {
+			counts, err := r.service.RunBatch(r.ctx, Parse(statement, true), r.session, sets)
+			require.NoError(t, err, statement)
+			return counts
+		}
+		note := func(number int) string { return strings.Repeat(string(rune('A'+number%26)), noteBytes) }
+		var upserts, updates [][]pgtypes.Value
+		for number := range 2 * keys {
+			id, n := pgtypes.Value{Text: fmt.Sprint(number % keys)}, pgtypes.Value{Text: fmt.Sprint(number)}
+			upserts = append(upserts, []pgtypes.Value{id, n, {Text: note(number)}})
+			updates = append(updates, []pgtypes.Value{id, {Text: fmt.Sprint(-number)}})
+		}
+		requireRows := func(n func(id int) int) {
+			var want []string
+			for id := range keys {
+				want = append(want, fmt.Sprintf("[%d,%d,%q]", id, n(id), note(id)))
+			}
+			slices.Sort(want)
+			require.True(t, slices.Equal(want, r.rows("t")))
+		}
+		ones := slices.Repeat([]int64{1}, 2*keys)
+		require.Equal(t, ones, run("insert into t values ($1, $2, $3) on conflict (id) do update set n = excluded.n", upserts))
+		requireRows(func(id int) int { return id + keys })
+		require.Equal(t, make([]int64, 2*keys), run("insert into t values ($1, $2, $3) on conflict do nothing", upserts))
+
+		large := budget.New(1)
+		require.NoError(t, large.Acquire(r.ctx, 1))
+		r.service.o.Memory = Memory{Rows: budget.New(statementBytes), LargeRows: large} // so no slice may be large
+		require.Equal(t, ones, run("update t set n = $2 where id = $1", updates))
+		requireRows(func(id int) int { return -id - keys })
+		require.Equal(t, slices.Concat(ones[:keys], make([]int64, keys)), run("delete from t where id = $1", updates))
+		require.Empty(t, r.rows("t"))
+	})
+}
+
+func TestAStatementByKeyChangesARowThatIsLargerThanASlice(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.createNoted(oneBucket)
+		require.NoError(t, r.writeNote(r.ctx, 3, strings.Repeat("x", largeRowsBytes+1)))
+		r.expect(updateAll, ok)
+		require.Equal(t, 6, strings.Count(strings.Join(r.rows("t"), ""), ",9,"))
 	})
 }

@@ -50,7 +50,7 @@ func (s *Service) openCreation(ctx context.Context, r Request, schema *arrow.Sch
 	if c.unfinished, err = s.o.Catalog.CreateUnfinished(creating, s.o.Names.New(r.Table), r.Table, schema, protocol.Options{}); err != nil {
 		return nil, err
 	}
-	if c.rows, err = s.newRowWrite(ctx, c.unfinished, schema, false); err != nil {
+	if c.rows, err = s.newRowWrite(ctx, c.unfinished, schema); err != nil {
 		c.drop()
 		return nil, err
 	}

@@ -127,12 +127,12 @@ func (i *insertion) decline(err error) error {
 
 // run returns the number of rows for each set of parameters.
 func (i *insertion) run(ctx context.Context, s *Service, session Session, sets [][]pgtypes.Value) (counts []int64, err error) {
-	err = s.Retry(ctx, func(ctx context.Context) (err error) {
+	err = s.Retry(ctx, noWorker{}, func(ctx context.Context, a *Attempt) (err error) {
 		if i.byKey != nil {
-			counts, err = i.changeByKey(ctx, s, session, sets)
+			counts, err = i.changeByKey(ctx, a, session, sets)
 			return err
 		}
-		rows, err := i.insert(ctx, s, session, sets)
+		rows, err := i.insert(ctx, a, session, sets)
 		counts = slices.Repeat([]int64{rows / int64(len(sets))}, len(sets))
 		return err
 	})
@@ -140,7 +140,8 @@ func (i *insertion) run(ctx context.Context, s *Service, session Session, sets [
 }
 
 // insert checks all rows first, since a worker may have to take the statement. It holds one batch at a time, so it converts the rows twice if they fill several.
-func (i *insertion) insert(ctx context.Context, s *Service, session Session, sets [][]pgtypes.Value) (int64, error) {
+func (i *insertion) insert(ctx context.Context, a *Attempt, session Session, sets [][]pgtypes.Value) (int64, error) {
+	s := a.service
 	t, columns, err := i.into.find(ctx, s, session)
 	if err != nil {
 		return 0, i.decline(err)
@@ -159,7 +160,7 @@ func (i *insertion) insert(ctx context.Context, s *Service, session Session, set
 	if err != nil {
 		return 0, i.decline(failure(err, noRowStored, false))
 	}
-	write, err := s.openInsert(ctx, t, last.Schema(), false)
+	write, err := a.openInsert(ctx, t, last.Schema(), false)
 	if err != nil {
 		return 0, err
 	}

@@ -111,7 +111,7 @@ func (k *keyCheck) watch(rows arrow.RecordBatch) ([]routing.Group, error) {
 }
 
 // eachStored visits the stored rows of some keys, one batch at a time. It may miss rows that are newer than the statement's offsets.
-func (k *keyCheck) eachStored(rows arrow.RecordBatch, visit func(arrow.RecordBatch)) error {
+func (k *keyCheck) eachStored(rows arrow.RecordBatch, visit func(arrow.RecordBatch) error) error {
 	groups, err := k.watch(rows)
 	if err != nil {
 		return err
@@ -124,10 +124,10 @@ func (k *keyCheck) eachStored(rows arrow.RecordBatch, visit func(arrow.RecordBat
 			continue
 		}
 		lookups.Go(func() error {
-			return k.service.o.Tables.Lookups.EachStoredIn(ctx, k.table, g.Rows, func(stored arrow.RecordBatch) {
+			return k.service.o.Tables.Lookups.EachStoredIn(ctx, k.table, g.Rows, func(stored arrow.RecordBatch) error {
 				visiting.Lock()
 				defer visiting.Unlock()
-				visit(stored)
+				return visit(stored)
 			})
 		})
 	}
@@ -150,12 +150,14 @@ func (k *keyCheck) add(rows arrow.RecordBatch) error {
 // checkAbsent fails if one of the keys exists.
 func (k *keyCheck) checkAbsent(rows arrow.RecordBatch) error {
 	var existing string
-	err := k.eachStored(rows, func(stored arrow.RecordBatch) {
-		if stored.NumRows() > 0 {
-			existing = k.describe(stored, 0)
+	err := k.eachStored(rows, func(stored arrow.RecordBatch) error {
+		if stored.NumRows() == 0 {
+			return nil
 		}
+		existing = k.describe(stored, 0)
+		return errFound
 	})
-	if err != nil || existing == "" {
+	if existing == "" {
 		return err
 	}
 	if k.isComplete { // its query may have chosen another action for a row that it had seen
@@ -167,6 +169,9 @@ func (k *keyCheck) checkAbsent(rows arrow.RecordBatch) error {
 }
 
 const uniqueViolation = "23505"
+
+// errFound ends a search.
+var errFound = errors.New("found")
 
 // repeatedKey describes a key that the statement has twice, or returns "". Call it once, after the last add.
 func (k *keyCheck) repeatedKey(rows rowSource) (described string, _ error) {
@@ -190,7 +195,6 @@ func (k *keyCheck) repeatedKey(rows rowSource) (described string, _ error) {
 
 // find describes the first of some keys that the rows have, or returns "".
 func (k *keyCheck) find(rows rowSource, keys map[string]bool) (described string, _ error) {
-	errFound := errors.New("found")
 	err := rows(func(batch arrow.RecordBatch) error {
 		return k.eachKey(batch, func(key []byte, row int) error {
 			if !keys[string(key)] {

@@ -1,6 +1,7 @@
 package sqlwrite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +43,9 @@ type load struct {
 	staged     *tablecatalog.Table
 	hasChanges bool
 	precheck   *tableservice.Precheck
-	writer     *tableservice.Writer // nil once the rows are staged
+	// updatedKeys is set if the rows lack a column that a new row needs. It notices when others change their keys.
+	updatedKeys *keyCheck
+	writer      *tableservice.Writer // nil once the rows are staged
 	// stopWriting ends the writer's waits.
 	stopWriting context.CancelFunc
 	writing     context.Context
@@ -92,6 +95,9 @@ func (l *load) stage(t *tablecatalog.Table, schema *arrow.Schema, hasChanges boo
 	l.target = t
 	l.hasChanges = hasChanges
 	l.precheck = s.o.Tables.NewPrecheck(t)
+	if t.Keyed() && l.precheck.NeedsStoredRows(schema) {
+		l.updatedKeys = s.newKeyCheck(l.ctx, t)
+	}
 	record, err := l.record()
 	if err != nil {
 		return err
@@ -120,11 +126,32 @@ func (l *load) noteEnd(routed flightrpc.Routed) {
 
 func (l *load) add(rows arrow.RecordBatch) error {
 	values, _ := splitChanges(rows, l.hasChanges)
+	if l.updatedKeys != nil {
+		if _, err := l.updatedKeys.watch(values); err != nil {
+			return err
+		}
+	}
 	if err := l.precheck.Check(l.ctx, values); err != nil {
 		return err
 	}
 	l.plainBytes += sizeOf(rows)
 	return l.explain(l.writer.Write(l.writing, tableservice.Input{Rows: rows}))
+}
+
+// checkKeysRemain repeats, under the lock, the check that the rows which cannot be new ones have their keys. It looks the keys
+// up again only if another writer may have changed one.
+func (l *load) checkKeysRemain(rows rowSource) error {
+	if l.updatedKeys == nil {
+		return nil
+	}
+	if err := l.updatedKeys.checkUnchanged(rows); !isConflict(err) {
+		return err
+	}
+	err := rows(func(batch arrow.RecordBatch) error { return l.precheck.CheckKeysExist(l.ctx, batch) })
+	if tableservice.KindOf(err) == tableservice.Precondition { // the table has other columns or another name
+		return conflict(l.target)
+	}
+	return err
 }
 
 // explain names the cause of a failed write to the staged table, if that has gone.
@@ -145,6 +172,9 @@ func (l *load) close() {
 	defer l.leaveTurn()
 	l.keepGoing()
 	l.stopWriting()
+	if l.updatedKeys != nil {
+		l.updatedKeys.close()
+	}
 	if l.spareKey.target != 0 {
 		defer l.leaveSpare()
 	}
@@ -259,6 +289,9 @@ func (l *load) prepareCommit(rows int64) (*tablecatalog.Change, error) {
 	if err := s.authorize(l.ctx, t.Name, auth.Write); err != nil {
 		return nil, err
 	}
+	if err := cmp.Or(s.checkWritable(t), s.checkNoStoppedLoad(t)); err != nil { // either may have changed during the wait
+		return nil, err
+	}
 	if err := l.precheck.CreatePartitions(l.ctx); err != nil {
 		return nil, err
 	}
@@ -275,12 +308,10 @@ func (l *load) prepareCommit(rows int64) (*tablecatalog.Change, error) {
 	record.Rows = rows
 	record.HasChanges = l.hasChanges
 	change := &tablecatalog.Change{}
-	if record.Locked == 0 && tablecatalog.HasLocks(s.o.Meta.View()) {
+	if record.Locked == 0 {
 		change.Lock(&record, t.ID)
 	}
-	if record.Locked != 0 {
-		change.NoteCommit(record)
-	}
+	change.NoteCommit(record)
 	change.PutLoad(record)
 	change.Expect(staged)
 	if t.Lifecycle.Edit == "" && s.o.Tables.Feeds.IsFed(t) { // buckets take the rows for a job's, so a refill would not notice them
@@ -384,10 +415,8 @@ func (s *Service) resumeLoad(ctx context.Context, record tablecatalog.Load, targ
 	record.IsStopped = false
 	change := &tablecatalog.Change{}
 	change.Expect(target)
-	if tablecatalog.HasLocks(s.o.Meta.View()) {
-		change.Lock(&record, target.ID)
-		change.NoteCommit(record)
-	}
+	change.Lock(&record, target.ID)
+	change.NoteCommit(record)
 	change.PutLoad(record)
 	if err := s.commit(ctx, change); err != nil {
 		return err

@@ -270,7 +270,7 @@ func TestALongLoadUsesAllBucketsAndKeepsThemWhenTheTableGetsMore(t *testing.T) {
 			}
 			return errors.Join(errors.New("no answer"), meta.NewTables(r.node.Meta).AddBuckets(r.ctx, target.ID, 2, 1))
 		})
-		write, err := p.openInsert(p.ctx, target, batch.Schema(), false)
+		write, err := p.firstAttempt().openInsert(p.ctx, target, batch.Schema(), false)
 		require.NoError(t, err)
 		for range batches {
 			require.NoError(t, write.Add(batch))
@@ -500,18 +500,6 @@ func TestALookupWaitsForAnInterruptedLoad(t *testing.T) {
 		require.NoError(t, errors.Join(err, <-finished))
 		require.Equal(t, []string{"[2,2]"}, arrowtest.Lines(found.Rows))
 	})
-}
-
-func TestADeleteFailsWhileAnInterruptedLoadIsAppending(t *testing.T) {
-	for where, options := range map[string]protocol.Options{"": keyed, "id = 2": partitioned} {
-		withTables(t, func(t *testing.T, r *rig) {
-			request := Request{Command: Delete, Table: "t", TableID: uint64(r.create(options).ID), Where: where}
-			finish := r.interrupt()
-			_, err := r.service.Open(r.ctx, request, arrowtest.Schema("id int64"))
-			require.NoError(t, finish())
-			require.Regexp(t, "still getting the rows .* No row was deleted$", err)
-		})
-	}
 }
 
 // fakePeers has one node, which answers each action with err.

@@ -16,14 +16,8 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-const (
-	// conflictWait is how long a statement waits for the locks of others, and begins again after conflicts.
-	conflictWait = 10 * time.Minute
-	// maxLockedTime bounds an attempt that has locked a primary-key table before its read, since all other writers wait for it.
-	maxLockedTime = time.Minute
-	// maxAttempts is rarely reached: one that has the lock fails only if the table is altered or rebuilt.
-	maxAttempts = 100
-)
+// conflictWait is how long a statement waits for the locks of others, and begins again after conflicts.
+const conflictWait = 10 * time.Minute
 
 // conflictError says that a statement has stored nothing, because a table or its rows have changed since it read them.
 type conflictError struct {
@@ -48,62 +42,6 @@ func isConflict(err error) bool {
 
 var errTooManyConflicts = codedError{code: "40001", err: tableservice.Errorf(tableservice.Aborted,
 	"other writes to the table have kept the statement from committing; run it again, or change fewer rows at once")}
-
-// Retry calls attempt, which runs one statement, and calls it again after a conflict. The first attempt locks nothing while it
-// reads. The others lock their table first, so that a busy table cannot starve them.
-func (s *Service) Retry(ctx context.Context, attempt func(context.Context) error) error {
-	if batchOf(ctx) != nil { // which is repeated as a whole
-		return attempt(ctx)
-	}
-	return s.retryAfter(ctx, attempt(ctx), attempt)
-}
-
-func (s *Service) retryAfter(ctx context.Context, err error, attempt func(context.Context) error) error {
-	deadline := time.Now().Add(conflictWait)
-	for attempts := 1; ; attempts++ {
-		last, is := errors.AsType[*conflictError](err)
-		if !is {
-			return err
-		}
-		if attempts == maxAttempts || time.Now().After(deadline) {
-			return failure(errTooManyConflicts, noRowChanged, false)
-		}
-		err = s.attemptLocked(ctx, last.table, attempt)
-	}
-}
-
-type lockKey struct{}
-
-func (s *Service) attemptLocked(ctx context.Context, former *tablecatalog.Table, attempt func(context.Context) error) error {
-	t, err := s.successor(former)
-	if isMissing(err) { // the attempt finds the table that has its name, if there is one
-		return attempt(ctx)
-	}
-	if err != nil {
-		return failure(err, noRowChanged, false)
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	l := s.newLoad(ctx, t)
-	defer l.close()
-	if err := l.lock(); err != nil {
-		return failure(err, noRowChanged, false)
-	}
-	if t.Keyed() {
-		l.giveUp = time.AfterFunc(maxLockedTime, func() { cancel(errTooManyConflicts) })
-	}
-	err = attempt(context.WithValue(ctx, lockKey{}, l))
-	if err != nil && !MayHaveChanged(err) && errors.Is(context.Cause(ctx), errTooManyConflicts) {
-		return failure(errTooManyConflicts, noRowChanged, false)
-	}
-	return err
-}
-
-// lockingLoad returns the load that has locked a table for the attempt of ctx, or nil.
-func lockingLoad(ctx context.Context) *load {
-	l, _ := ctx.Value(lockKey{}).(*load)
-	return l
-}
 
 // successor returns a table as it is now or, if it was replaced, the one that has its name.
 func (s *Service) successor(former *tablecatalog.Table) (*tablecatalog.Table, error) {
@@ -131,11 +69,14 @@ func (s *Service) conflictIfReplaced(t *tablecatalog.Table, err error) error {
 	return conflict(t)
 }
 
-// lock returns once the load holds the lock of its target, if the cluster has locks.
-func (l *load) lock() error {
+// lock returns once the load holds the lock of its target.
+func (l *load) lock() error { return l.lockUntil(l.ctx) }
+
+// lockUntil is [load.lock] that waits for other holders only until waiting ends.
+func (l *load) lockUntil(waiting context.Context) error {
 	s := l.service
-	for tablecatalog.HasLocks(s.o.Meta.View()) {
-		t, err := l.awaitLock()
+	for {
+		t, err := l.awaitLockUntil(waiting)
 		if err != nil {
 			return err
 		}
@@ -156,17 +97,18 @@ func (l *load) lock() error {
 			return err
 		}
 	}
-	return nil
 }
 
 // awaitLock returns the target once it is not paused, and no other load holds its lock.
-func (l *load) awaitLock() (*tablecatalog.Table, error) {
+func (l *load) awaitLock() (*tablecatalog.Table, error) { return l.awaitLockUntil(l.ctx) }
+
+func (l *load) awaitLockUntil(waiting context.Context) (*tablecatalog.Table, error) {
 	s := l.service
-	ctx, cancel := context.WithTimeoutCause(l.ctx, conflictWait, errTooManyConflicts)
+	ctx, cancel := context.WithTimeoutCause(waiting, conflictWait, errTooManyConflicts)
 	defer cancel()
 	ctx, stop := s.o.Tables.Nodes.UntilStopped(ctx)
 	defer stop()
-	if l.endTurn == nil && tablecatalog.HasLocks(s.o.Meta.View()) {
+	if l.endTurn == nil {
 		end, err := s.turns.take(ctx, l.target.Name)
 		if err != nil {
 			return nil, err

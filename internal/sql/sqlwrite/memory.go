@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"math"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/budget"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
 
@@ -21,31 +23,63 @@ const (
 	largeStatementBytes = 64 << 20
 
 	memoryWait = 5 * time.Minute
+	// lockedMemoryWait replaces that under a table's lock.
+	lockedMemoryWait = 100 * time.Millisecond
 	// A COPY releases its memory once it has waited for its client for maxSilence at a stretch, or for maxClientWait in all.
 	maxSilence, maxClientWait = 250 * time.Millisecond, 5 * time.Second
 )
 
-// Memory bounds the bytes of the running INSERT and COPY statements. The zero value is no bound.
+// Memory bounds the bytes of the running statements that write. The zero value is no bound.
 type Memory struct {
 	// A statement that holds some of Rows may wait for LargeRows, but not the other way round.
 	Rows, LargeRows *budget.Budget
 }
 
-// reservation is the memory of one statement.
+// reservation is the memory of one statement, through all its attempts.
 type reservation struct {
-	budgets     Memory
+	budgets Memory
+	// rows and large are the bytes that it holds of each budget.
 	rows, large int64
+	// covered is the most bytes of rows that it was asked for since its last release, and peak the most that it was ever asked for.
+	covered, peak int64
+	// lockedTable is set while the statement has locked a table before its read. It then keeps its memory, and hardly waits for more.
+	lockedTable *tablecatalog.Table
 }
 
-// cover waits until the statement may hold some bytes of rows.
-func (r *reservation) cover(ctx context.Context, bytes int64) (err error) {
-	if bytes > smallRowsBytes && r.rows == 0 && r.budgets.Rows != nil {
+// cover waits until the statement may hold some bytes of rows. Under a lock it soon gives up with a conflict, and the next attempt
+// takes that memory first.
+func (r *reservation) cover(ctx context.Context, bytes int64) error {
+	if bytes <= r.allowance() {
+		return nil
+	}
+	r.peak = max(r.peak, bytes)
+	if r.lockedTable != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, lockedMemoryWait, conflict(r.lockedTable))
+		defer cancel()
+	}
+	var err error
+	if r.rows == 0 && r.budgets.Rows != nil {
 		r.rows, err = acquire(ctx, r.budgets.Rows, statementBytes)
 	}
-	if err == nil && bytes > largeRowsBytes && r.large == 0 && r.budgets.LargeRows != nil {
+	if err == nil && bytes > largeRowsBytes && r.budgets.LargeRows != nil {
 		r.large, err = acquire(ctx, r.budgets.LargeRows, largeStatementBytes)
 	}
+	if err == nil {
+		r.covered = bytes
+	}
 	return err
+}
+
+// allowance returns the bytes of rows that the statement may hold without reserving more.
+func (r *reservation) allowance() int64 {
+	switch {
+	case r.covered > largeRowsBytes:
+		return math.MaxInt64
+	case r.covered > smallRowsBytes:
+		return largeRowsBytes
+	}
+	return smallRowsBytes
 }
 
 var errNoMemory = tableservice.Errorf(tableservice.Exhausted, "other statements have held the memory for writes for %s; run fewer at once, or raise memory-limit", memoryWait)
@@ -59,8 +93,13 @@ func acquire(ctx context.Context, b *budget.Budget, bytes int64) (held int64, _ 
 	return b.Share(bytes), nil
 }
 
-// release keeps nothing, since statements that each held a part of their share could wait for each other.
+// release keeps nothing, since statements that each held a part of their share could wait for each other. It does nothing while
+// the memory is kept for a lock.
 func (r *reservation) release() {
+	if r.lockedTable != nil {
+		return
+	}
+	r.covered = 0
 	if r.large > 0 {
 		r.budgets.LargeRows.Release(r.large)
 		r.large = 0
@@ -69,6 +108,12 @@ func (r *reservation) release() {
 		r.budgets.Rows.Release(r.rows)
 		r.rows = 0
 	}
+}
+
+// releaseKept also releases memory that is kept for a lock.
+func (r *reservation) releaseKept() {
+	r.lockedTable = nil
+	r.release()
 }
 
 // reservingReader makes a COPY reserve the memory for a long row while that is being read, and release its memory while it waits

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -88,6 +90,47 @@ func TestEveryOrderOfAnUpdateAClientsWriteAndATakeover(t *testing.T) {
 			w.Failf("the table is still locked")
 		case cmp.Or(answer, written) != nil && !w.HasSchedule():
 			w.Failf("without a fault: %v, %v", answer, written)
+		}
+	})
+}
+
+// The load's rows lack a column that a new row needs, so they can only be merged into stored ones.
+func TestEveryOrderOfALoadOfPartialRowsAndADelete(t *testing.T) {
+	orders.Explore(t, orders.DefaultBound(), func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		var leader, first *rig
+		w.Prepare("the table is filled", func(ctx context.Context) {
+			n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), w.Store("A", mem.New()))
+			leader = newRig(w.T, n, n.Meta, n.Catalog)
+			fields := arrowtest.Schema("id int64, n int64, note string").Fields()
+			fields[2].Nullable = false
+			options := protocol.Options{PrimaryKey: []string{"id"}, Buckets: 2, Aggregates: map[string]string{"n": "sum"}}
+			_, err := n.Catalog.Create(ctx, "t", arrow.NewSchema(fields, nil), options)
+			require.NoError(w.T, err)
+			leader.expect("insert into t values (1, 0, ''), (2, 0, ''), (3, 0, ''), (4, 0, ''), (5, 0, ''), (6, 0, '')", ok)
+			first = leader.connect(w.OpenLog("A", metadata))
+		})
+		var answer error
+		w.Step("A", "adds to rows of two buckets", func(ctx context.Context) {
+			const statement = "insert into t (id, n) values (1, 9), (2, 9), (3, 9), (4, 9), (5, 9), (6, 9)"
+			_, answer = first.service.Run(ctx, Parse(statement, true), first.session)
+		})
+		w.Step("C", "deletes one", func(ctx context.Context) {
+			_, _ = leader.service.Run(ctx, Parse("delete from t where id = 1", true), leader.session) // the load must be whole either way
+		})
+		w.Settle()
+		w.Prepare("what is left is taken over", leader.takeOver)
+		if stopped := leader.service.stoppedLoads(leader.table()); len(stopped) > 0 {
+			w.Failf("the load has stopped, with the answer %v", answer)
+			return
+		}
+		var stored []string
+		w.Prepare("the table is read", func(context.Context) { stored = leader.rows("t") })
+		switch updated := strings.Count(strings.Join(stored, " "), ",9,"); {
+		case updated != 0 && updated != len(stored), updated == 0 && answer == nil, updated > 0 && answer != nil && !MayHaveChanged(answer):
+			w.Failf("the table has %s after the answer %v", stored, answer)
+		case answer != nil && !w.HasSchedule():
+			w.Failf("without a fault: %v", answer)
 		}
 	})
 }

@@ -14,20 +14,19 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
 
-// rowWrite appends rows, or deletes keys, as any other writer does.
+// rowWrite appends rows as any other writer does.
 type rowWrite struct {
 	ctx       context.Context
 	table     *tablecatalog.Table
-	deletes   bool
 	converter *arrowcast.Converter
 	writer    *tableservice.Writer
 	submitted int64
 	durable   int64 // written by the writer's goroutine, until it is closed
 }
 
-func (s *Service) newRowWrite(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, deletes bool) (_ *rowWrite, err error) {
-	w := &rowWrite{ctx: ctx, table: t, deletes: deletes}
-	if err := arrowcast.CheckDefaults(schema, t.Newest().Schema); err != nil && !deletes {
+func (s *Service) newRowWrite(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (_ *rowWrite, err error) {
+	w := &rowWrite{ctx: ctx, table: t}
+	if err := arrowcast.CheckDefaults(schema, t.Newest().Schema); err != nil {
 		return nil, err
 	}
 	// SQL writes most constants as text or decimals, whatever their column is.
@@ -35,7 +34,7 @@ func (s *Service) newRowWrite(ctx context.Context, t *tablecatalog.Table, schema
 	if err != nil {
 		return nil, err
 	}
-	put := flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{t.Name}, Delete: deletes}
+	put := flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{t.Name}}
 	w.writer, err = s.o.Tables.Writes.OpenWriter(ctx, put, w.converter.Schema(), tableservice.WriterOptions{Routed: w.count})
 	return w, err
 }
@@ -71,16 +70,12 @@ func (w *rowWrite) Finish(cause error) (int64, error) {
 	if err == nil {
 		return w.submitted, nil
 	}
-	verb := "stored"
-	if w.deletes {
-		verb = "deleted"
-	}
-	outcome := fmt.Sprintf("Rows %s before that: %d", verb, w.durable)
+	outcome := fmt.Sprintf("Rows stored before that: %d", w.durable)
 	switch {
 	case w.submitted == 0:
-		outcome = "No row was " + verb
+		outcome = noRowStored
 	case w.submitted > w.durable:
-		outcome = fmt.Sprintf("Rows %s before that: at least %d, at most %d", verb, w.durable, w.submitted)
+		outcome = fmt.Sprintf("Rows stored before that: at least %d, at most %d", w.durable, w.submitted)
 	}
 	return 0, failure(err, outcome, w.submitted > 0)
 }

@@ -7,8 +7,8 @@
 // On a log, removing rows is a rebuild. The table of CREATE TABLE AS is filled under another name and then renamed.
 // A listener must allow writing for each call.
 //
-// A statement takes, in this order: its node's turn at a table's lock, memory for its rows, and that lock. An attempt that locks before it
-// reads takes the memory last, and so has a time limit.
+// A statement takes, in this order: a worker, its node's turn at a table's lock, memory for its rows, and that lock. It waits for
+// one of them out of that order only briefly: see [Attempt.acquire] and [reservation.cover].
 package sqlwrite
 
 import (
@@ -46,18 +46,18 @@ const (
 type Request struct {
 	Command string `json:"command"`
 	Table   string `json:"table"`
-	// TableID is that of the table for which the rows were computed.
+	// TableID is the id of the table for which the rows were computed.
 	TableID uint64 `json:"table_id,omitempty"`
 	// Upserts lets an INSERT overwrite the rows of its keys.
 	Upserts bool `json:"upserts,omitempty"`
 	// ReadsTable is set in a batch if a query of the statement reads its table.
 	ReadsTable bool `json:"reads_table,omitempty"`
-	// Actions are those of a statement that changes rows. The next three go with them.
+	// Actions are set if the statement changes rows. Identity, SchemaID and ReadAt go with them.
 	Actions []Action `json:"actions,omitempty"`
 	// Identity has the index of each column that names the row which an action removes: the table's key and version, or else
 	// the row's partition, bucket and offset.
 	Identity map[string]int `json:"identity,omitempty"`
-	// SchemaID is the version of the table's columns, and ReadAt that of [tableservice.ChangeStart], from before the query began.
+	// SchemaID is the version of the table's columns, and ReadAt has the offsets of [tableservice.ChangeStart], from before the query began.
 	SchemaID int16                   `json:"schema_id,omitempty"`
 	ReadAt   []protocol.BucketOffset `json:"read_at,omitempty"`
 	// IfNotExists makes a CREATE do nothing if the table exists.
@@ -68,20 +68,17 @@ type Request struct {
 	Replace bool `json:"replace,omitempty"`
 	// Cascade makes DROP MATERIALIZED VIEW drop the views that read it, too.
 	Cascade bool `json:"cascade,omitempty"`
-	// Query is that of CREATE MATERIALIZED VIEW.
+	// Query is the query of CREATE MATERIALIZED VIEW.
 	Query string `json:"query,omitempty"`
-	// KeepExpired is its [protocol.ViewSpec.KeepExpired].
+	// KeepExpired is the view's [protocol.ViewSpec.KeepExpired].
 	KeepExpired *bool `json:"keep_expired,omitempty"`
 	// Written is that query as a client of PostgreSQL sent it.
 	Written string `json:"written,omitempty"`
 	// Dialect has the settings with which Written was translated. It belongs to the SQL workers.
 	Dialect json.RawMessage `json:"dialect,omitempty"`
-	// Sources and ViewColumns are those of the [tablecatalog.PlainView] that CREATE VIEW stores.
+	// Sources and ViewColumns are the fields of the [tablecatalog.PlainView] that CREATE VIEW stores.
 	Sources     []string        `json:"sources,omitempty"`
 	ViewColumns json.RawMessage `json:"view_columns,omitempty"`
-	// Where is for a DELETE without Actions. It is the filter on a log table, whose one row has the values of the parameters. On a primary-key table
-	// the rows are the keys.
-	Where string `json:"where,omitempty"`
 }
 
 // Options configure [New].
@@ -149,6 +146,12 @@ type Statement interface {
 
 // Open checks a request. If it fails, nothing was changed. ctx must last until [Statement.Finish] has returned.
 func (s *Service) Open(ctx context.Context, r Request, schema *arrow.Schema) (Statement, error) {
+	return s.firstAttempt().Open(ctx, r, schema)
+}
+
+// Open is [Service.Open] under the attempt's lock, or as the next execution of its batch.
+func (a *Attempt) Open(ctx context.Context, r Request, schema *arrow.Schema) (Statement, error) {
+	s := a.service
 	r.Table = protocol.FullName(r.Table)
 	if tablecatalog.IsTopic(r.Table) {
 		return nil, invalid("SQL cannot write to the topic %q; produce to it", r.Table)
@@ -169,22 +172,14 @@ func (s *Service) Open(ctx context.Context, r Request, schema *arrow.Schema) (St
 	switch {
 	case err != nil:
 		return nil, err
-	case batchOf(ctx) != nil:
-		return asStatement(batchOf(ctx).open(s, t, r, schema))
+	case a.batch != nil:
+		return asStatement(a.batch.open(t, r, schema))
 	case len(r.Actions) > 0:
-		return asStatement(s.openChange(ctx, t, r, schema))
+		return asStatement(a.openChange(ctx, t, r, schema))
 	case r.Command == Insert:
-		return asStatement(s.openInsert(ctx, t, schema, r.Upserts))
-	}
-	// The query of a DELETE has waited already, and has chosen its rows. Another wait would not add those that it has missed.
-	if err := s.o.Tables.Access.CheckNoInterruptedLoad(ctx, t.Name); err != nil {
-		return nil, failure(err, notDeleted, false)
-	}
-	switch {
-	case r.Command == Delete && t.Keyed() && r.Where == "":
-		return asStatement(s.newRowWrite(ctx, t, schema, true))
-	case r.Command == Delete && !t.Keyed():
-		return s.openLogDeletion(ctx, t, r.Where)
+		return asStatement(a.openInsert(ctx, t, schema, r.Upserts))
+	case r.Command == Delete:
+		return nil, invalid("this DELETE comes from the Python package of release 0.10.0 or earlier; upgrade the package")
 	}
 	return nil, invalid("the command %.40q does not apply to table %q", r.Command, t.Name)
 }

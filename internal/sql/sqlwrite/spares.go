@@ -78,9 +78,6 @@ func (p *spares) take(key spareKey, s *spare) *spare {
 
 // newSmallLoad is [Service.newLoad] for rows that are all in memory. It takes a spare table if there is one.
 func (s *Service) newSmallLoad(ctx context.Context, t *tablecatalog.Table, schema string) *load {
-	if !tablecatalog.HasLocks(s.o.Meta.View()) { // a node of release 0.10.0 would append the table from its start
-		return s.newLoad(ctx, t)
-	}
 	if mayIgnoreRows(t) {
 		return s.newLoad(ctx, t)
 	}

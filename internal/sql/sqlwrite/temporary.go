@@ -24,9 +24,6 @@ func (s *Service) OpenTemporary(session *auth.Session) (*TemporaryTables, error)
 	if err := session.AuthorizeCreate(auth.TemporaryTables); err != nil {
 		return nil, err
 	}
-	if s.o.Meta.View().Level() < meta.LevelRelease0110 { // an older node would show them to others
-		return nil, unsupported("temporary tables need every node of the cluster to run release 0.11.0 or later")
-	}
 	database := auth.NewTemporaryDatabase(s.o.Names.node, s.o.Names.process)
 	s.openTemporary.Store(database, struct{}{})
 	return &TemporaryTables{Database: database, Owner: session.WithTemporary(database), service: s}, nil

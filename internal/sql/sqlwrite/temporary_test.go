@@ -3,11 +3,9 @@ package sqlwrite
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
@@ -89,13 +87,9 @@ func TestOnlyTheTemporaryTablesOfEndedSessionsAreDropped(t *testing.T) {
 	})
 }
 
-func TestTemporaryTablesNeedARightAndThisRelease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := hosttest.Start(t, meta.LevelRelease0110-1)
-		r := newRig(t, n, n.Meta, n.Catalog)
+func TestTemporaryTablesNeedARight(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
 		_, err := r.service.OpenTemporary(auth.Nobody())
 		require.ErrorContains(t, err, "pg_temp.")
-		_, err = r.service.OpenTemporary(nil)
-		require.ErrorContains(t, err, "0.11.0")
 	})
 }

@@ -53,16 +53,24 @@ func (p *Precheck) Check(ctx context.Context, rows arrow.RecordBatch) error {
 	if err := checkOverflow(options, rows); err != nil {
 		return err
 	}
+	if version := options.VersionColumn; version != "" && !rows.Schema().HasField(version) {
+		return invalid("each row needs column %q", version)
+	}
+	return p.CheckKeysExist(ctx, rows)
+}
+
+// NeedsStoredRows reports whether rows with some columns can only update stored ones. The result of [Precheck.Check] then holds
+// only for as long as nobody deletes their keys.
+func (p *Precheck) NeedsStoredRows(columns *arrow.Schema) bool { return p.missingColumn(columns) != "" }
+
+// missingColumn returns a column that a new row needs and that is not among some columns, or "".
+func (p *Precheck) missingColumn(columns *arrow.Schema) string {
 	for _, f := range p.table.Newest().Schema.Fields() {
-		switch {
-		case rows.Schema().HasField(f.Name):
-		case f.Name == options.VersionColumn:
-			return invalid("each row needs column %q", f.Name)
-		case !f.Nullable:
-			return p.checkKeysExist(ctx, rows, f.Name)
+		if !f.Nullable && !columns.HasField(f.Name) {
+			return f.Name
 		}
 	}
-	return nil
+	return ""
 }
 
 func (p *Precheck) notePartitions(rows arrow.RecordBatch) error {
@@ -78,8 +86,12 @@ func (p *Precheck) notePartitions(rows arrow.RecordBatch) error {
 	return err
 }
 
-// checkKeysExist is for rows that lack a column which a new row needs.
-func (p *Precheck) checkKeysExist(ctx context.Context, rows arrow.RecordBatch, lacking string) error {
+// CheckKeysExist is the part of [Precheck.Check] that depends on the stored rows. It refuses a new key whose row lacks a NOT NULL column.
+func (p *Precheck) CheckKeysExist(ctx context.Context, rows arrow.RecordBatch) error {
+	lacking := p.missingColumn(rows.Schema())
+	if lacking == "" {
+		return nil
+	}
 	ctx = auth.WithoutSession(ctx) // the write's own error would tell as much
 	key := p.table.Options.PrimaryKey
 	var fields []arrow.Field
