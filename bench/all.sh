@@ -30,11 +30,13 @@ as_figures() {
 }
 
 published=(
-	keys planes views large fluss sql load statements dashboard tpch topics flusher ingest replicas failover starts distant capture coldreads restore
+	keys planes views large fluss sql load statements dashboard tpch loads replicaloads topics flusher ingest replicas failover starts distant capture coldreads restore
 	network coordinator zones sustained keyed libraries
 )
 
-run_topics() { program ./bench -parts=throughput,endtoend -servers=tidemark,kafka,kafka-flush -phase=2s -sustain=6s -warm=50s; }
+run_loads() { program ./bench loads -warm 110s; }
+run_replicaloads() { program ./bench loads -replicas 3 -loads java,unthrottled -warm 60s; }
+run_topics() { program ./bench -parts=throughput -servers=tidemark,kafka,kafka-flush -phase=2s -warm=50s; }
 run_sustained() { program ./bench sustained; }
 run_flusher() { program ./bench flusher -servers tidemark,kafka,kafka-flush -partitions 1000 -rounds 3 -phase 3s -warm 15s; }
 run_starts() { program ./bench -parts=starts -servers=tidemark,kafka; }
@@ -62,6 +64,7 @@ run_libraries() { program ./bench/libraries; }
 run_zones() { (cd interop && package_bench ./cluster BytesBetweenZones 1x) | as_figures; }
 
 # The rest are tools, whose figures are not published.
+run_endtoend() { program ./bench -parts=endtoend -servers=tidemark,kafka,kafka-flush -sustain=6s -warm=50s; }
 run_cleaner() { program ./bench -parts=cleaner -servers=tidemark,kafka -rounds=5 -warm=40s; }
 run_direct() {
 	for tail in false true; do

@@ -20,6 +20,8 @@
 // the speed of compaction (cleaner.go), reading what is not in the page
 // cache beside a program that only sends the files (cold.go), and the life of a server with 5,000 partitions (starts.go).
 //
+// `bench loads` measures rate, CPU, latency and memory under the loads of clients with their default settings.
+//
 // `bench sustained` measures the latency of live traffic for ten minutes, while the server does each kind of background work in turn.
 //
 // `bench flusher` measures how long an acknowledgement takes by the number of partitions that are written to at once.

@@ -16,7 +16,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tidemark-io/tidemark/interop/bench/figure"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -67,11 +66,6 @@ func endToEnd(ctx context.Context, o options, variants []*variant, dir string) (
 				return "", fmt.Errorf("bench: %s: %w", one.title(), err)
 			}
 			l := one.rounds[round]
-			if v := one.variant; v != nil {
-				figure.Add("quiet, p50 ms", v.name, milliseconds(l.p50))
-				figure.Add("quiet, p99 ms", v.name, milliseconds(l.p99))
-				figure.Add("quiet, MiB", v.name, one.costs[round].peakMiB())
-			}
 			fmt.Printf("round %d  %-40s %s  p99.9 %8.3f ms  p99 of the median second %.2f ms\n",
 				round+1, one.title(), l, milliseconds(l.p999), milliseconds(one.typical[round]))
 		}

@@ -41,7 +41,7 @@ func main() {
 	commands := map[string]func(context.Context, []string) error{
 		"groups": groupsMain, "transactions": transactionsMain, "rebalance": rebalanceMain, "flusher": flusherMain,
 		"profile": profileMain, "python": pythonMain, "floor": floorMain,
-		"sustained": sustainedMain, "store": storeMain, "reader": readerMain,
+		"loads": loadsMain, "sustained": sustainedMain, "store": storeMain, "reader": readerMain,
 	}
 	if len(os.Args) > 1 && commands[os.Args[1]] != nil {
 		exitOn(commands[os.Args[1]](ctx, os.Args[2:]))

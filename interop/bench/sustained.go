@@ -125,6 +125,14 @@ func startSubject(ctx context.Context, name, dir, store string) (*subject, error
 	if err != nil {
 		return nil, err
 	}
+	if v.process != "kafka" {
+		v.settings = map[string]string{"store": store, "remote.log.manager.task.interval.ms": "500", "gc.grace": "30s"} // the store is in memory
+	}
+	return startWithTLS(ctx, v, dir)
+}
+
+// startWithTLS starts a variant with a further listener.
+func startWithTLS(ctx context.Context, v *variant, dir string) (_ *subject, err error) {
 	if !v.stores() {
 		return nil, errors.New("it stores no records")
 	}
@@ -134,16 +142,15 @@ func startSubject(ctx context.Context, name, dir, store string) (*subject, error
 	if s.tlsAddr, err = server.FreeAddr(); err != nil {
 		return nil, err
 	}
-	v.settings = map[string]string{
-		"kafka-listen": "SSL://" + s.tlsAddr, "tls-cert": pem, "tls-key": pem, "store": store, "remote.log.manager.task.interval.ms": "500",
-		"gc.grace": "30s", // the store is in memory
-	}
+	settings := map[string]string{"kafka-listen": "SSL://" + s.tlsAddr, "tls-cert": pem, "tls-key": pem}
 	if v.process == "kafka" {
-		v.settings = map[string]string{
+		settings = map[string]string{
 			"listeners": "SSL://" + s.tlsAddr, "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL",
 			"ssl.keystore.type": "PEM", "ssl.keystore.location": pem,
 		}
 	}
+	maps.Copy(settings, v.settings)
+	v.settings = settings
 	_, err = v.start(ctx, dir)
 	return s, err
 }

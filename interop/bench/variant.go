@@ -184,14 +184,14 @@ var promptUpkeep = map[string]string{
 
 // newServer prepares a server of a kind, kafka or tidemark, with its data in a new directory.
 func newServer(kind, binary, data string, settings map[string]string) (*server.Server, error) {
-	in, err := server.Installed()
-	if err != nil {
-		return nil, err
-	}
 	if err := os.Mkdir(data, 0o755); err != nil {
 		return nil, fmt.Errorf("bench: %w", err)
 	}
 	if kind == "kafka" {
+		in, err := server.Installed()
+		if err != nil {
+			return nil, err
+		}
 		all := maps.Clone(kafkaSettings)
 		maps.Copy(all, settings)
 		delete(all, "listeners") // these come in addition to the usual ones

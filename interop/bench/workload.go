@@ -274,12 +274,16 @@ func warm(ctx context.Context, v *variant, d time.Duration) error {
 }
 
 func createTopic(ctx context.Context, v *variant, topic string, partitions int) error {
+	return createReplicatedTopic(ctx, v, topic, partitions, 1)
+}
+
+func createReplicatedTopic(ctx context.Context, v *variant, topic string, partitions, replicas int) error {
 	return administer(v, func(admin *kadm.Client) error {
 		configs := map[string]*string{}
 		for name, value := range v.topicConfigs {
 			configs[name] = kadm.StringPtr(value)
 		}
-		created, err := admin.CreateTopics(ctx, int32(partitions), 1, configs, topic)
+		created, err := admin.CreateTopics(ctx, int32(partitions), int16(replicas), configs, topic)
 		if err == nil {
 			err = created.Error()
 		}

@@ -28,6 +28,26 @@ func CPU(pids ...int) (sum time.Duration, _ error) {
 	return sum, nil
 }
 
+// CompilerCPU returns the CPU time of each running compiler thread of some JVMs, by the thread's directory. Other processes have none.
+func CompilerCPU(pids ...int) map[string]time.Duration {
+	used := map[string]time.Duration{}
+	for _, pid := range pids {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid)) // the pattern is valid
+		for _, thread := range threads {
+			name, _ := os.ReadFile(thread + "/comm") // the thread may have ended
+			if !strings.Contains(string(name), "CompilerThre") {
+				continue
+			}
+			var running time.Duration
+			stat, _ := os.ReadFile(thread + "/schedstat")
+			if _, err := fmt.Sscan(string(stat), &running); err == nil {
+				used[thread] = running
+			}
+		}
+	}
+	return used
+}
+
 // TreeCPU is the [CPU] of a process and all its descendants, running or ended.
 func TreeCPU(pid int) (time.Duration, error) {
 	const tick = 10 * time.Millisecond

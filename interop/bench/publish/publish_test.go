@@ -58,6 +58,15 @@ func TestASectionThatIsWrittenAloneStatesItsCommit(t *testing.T) {
 	require.NotContains(t, page, "c1 2")
 }
 
+func TestATableCanListAllThatWasMeasuredInOrder(t *testing.T) {
+	root := repository(t, map[string]string{
+		"bench/tables.tmpl": `{{define "t"}}{{range .Measured "b" "us"}}{{.}}={{$.Cells (print "b: " .) "us"}};{{end}}{{end}}`,
+		"b.txt":             "figure\tz\tus\t10\nfigure\ty\tthem\t20\nfigure\ta\tus\t30\nfigure\tz\tus\t10\n",
+	})
+	require.NoError(t, write(root, root, "t"))
+	require.Contains(t, contents(t, root, "docs/benchmarks.md"), "\nz=10;a=30;\n")
+}
+
 func TestANegativeFigureKeepsTwoDigits(t *testing.T) {
 	require.Equal(t, "-0.45", number(-0.4475))
 	require.Equal(t, "-120", number(-123))

@@ -20,12 +20,22 @@ type results struct {
 
 	dir     string
 	figures map[string]map[figure.Key][]float64 // by benchmark
+	outputs map[string]string                   // by benchmark
 	charts  map[string]drawing
 }
 
 type drawing interface{ svg() string }
 
-func (r *results) load(benchmark string) error {
+// load reads a benchmark, unless it has been read.
+func (r *results) load(benchmark string) (err error) {
+	if r.figures[benchmark] != nil {
+		return nil
+	}
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("%s cannot be published: %w", benchmark, err)
+		}
+	}()
 	c, err := readConditions(r.dir, benchmark)
 	if err != nil {
 		return fmt.Errorf("it has not run to its end: %w", err)
@@ -43,6 +53,7 @@ func (r *results) load(benchmark string) error {
 	if err != nil {
 		return err
 	}
+	r.outputs[benchmark] = string(output)
 	r.figures[benchmark], err = figure.Parse(string(output))
 	return err
 }
@@ -53,10 +64,8 @@ type spread struct{ median, least, most float64 }
 // rounds takes the name of a figure as "BENCHMARK: WHAT". It returns at least one value, in the order of their measurement.
 func (r *results) rounds(name, system string) ([]float64, error) {
 	benchmark, what, _ := strings.Cut(name, ": ")
-	if r.figures[benchmark] == nil {
-		if err := r.load(benchmark); err != nil {
-			return nil, fmt.Errorf("%s cannot be published: %w", benchmark, err)
-		}
+	if err := r.load(benchmark); err != nil {
+		return nil, err
 	}
 	rounds := r.figures[benchmark][figure.Key{What: what, System: system}]
 	if len(rounds) == 0 {
@@ -73,6 +82,25 @@ func (r *results) find(name, system string) (spread, error) {
 	rounds = slices.Sorted(slices.Values(rounds))
 	n := len(rounds)
 	return spread{median: (rounds[n/2] + rounds[(n-1)/2]) / 2, least: rounds[0], most: rounds[n-1]}, nil
+}
+
+// Measured lists what a benchmark has measured on a system, in the order of its output.
+func (r *results) Measured(benchmark, system string) ([]string, error) {
+	if err := r.load(benchmark); err != nil {
+		return nil, err
+	}
+	var measured []string
+	for key := range r.figures[benchmark] {
+		if key.System == system {
+			measured = append(measured, key.What)
+		}
+	}
+	if len(measured) == 0 {
+		return nil, fmt.Errorf("%s has measured nothing on %q", benchmark, system)
+	}
+	position := func(what string) int { return strings.Index(r.outputs[benchmark], "\t"+what+"\t"+system+"\t") }
+	slices.SortFunc(measured, func(a, b string) int { return position(a) - position(b) })
+	return measured, nil
 }
 
 // Cells returns a cell of a Markdown table for each system: the median, and the range if the rounds differ.

@@ -26,7 +26,7 @@ func write(dir, root string, names ...string) error {
 	if err != nil {
 		return err
 	}
-	r := &results{dir: dir, figures: map[string]map[figure.Key][]float64{}, charts: map[string]drawing{}}
+	r := &results{dir: dir, figures: map[string]map[figure.Key][]float64{}, outputs: map[string]string{}, charts: map[string]drawing{}}
 	if unknown := slices.IndexFunc(names, func(name string) bool { return tables.Lookup(name) == nil }); unknown >= 0 {
 		return fmt.Errorf("no section is called %s", names[unknown])
 	}
