@@ -151,6 +151,8 @@ type progress struct {
 	StartedMs       int64        `json:"started_ms,omitempty"`
 	RepartitionedMs int64        `json:"repartitioned_ms,omitempty"`
 	Caveats         caveatCounts `json:"caveats,omitempty"`
+	// KeyEvidence says how the keys of tombstones are read. Earlier releases drop it, and the next records with values restore it.
+	KeyEvidence convert.KeyEvidence `json:"key_evidence,omitzero"`
 	// PassedRewinds has the epoch of the latest rewind of each partition that was not below its position. It is replaced, never changed in place.
 	PassedRewinds map[int32]int32 `json:"passed_rewinds,omitempty"`
 	// Failure says why the definition of the version Failed makes no progress.

@@ -203,6 +203,7 @@ func (f *follower) advance(records []convert.Record, b *convert.Batch) {
 		if f.def.Format == protocol.FormatDebezium && len(b.Index) > 0 {
 			p.DecimalTexts = f.numbers.Find(p.DecimalTexts, b.Rows)
 		}
+		p.KeyEvidence = f.run.keyEvidence
 		p.Tombstones += b.Tombstones
 		p.Cut += b.Cut
 		p.Rest += b.Rest.Records

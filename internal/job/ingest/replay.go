@@ -59,6 +59,7 @@ func (p replayer) replay(ctx context.Context) error {
 		return err
 	}
 	defer p.run.budget.release(&reserved)
+	p.run.keyEvidence = p.run.worker.tracker.keyEvidence()
 	job := replay.Job{
 		Ingestion: p, Errors: p.run.worker.errorsTable(), State: *p.run.def.Replay, FormerRuns: p.run.def.FormerRuns,
 		OwnSources: p.run.def.ownSources(), SinceMs: p.run.def.firstCreatedMs(), NowMs: func() int64 { return p.run.o.Now().UnixMilli() },
@@ -133,6 +134,7 @@ func (p replayer) ReadTopic(ctx context.Context, sinceMs int64, first map[int32]
 func (p replayer) KeyConverter(table *tablecatalog.Table) *convert.Converter {
 	c := convert.New(keysOnly(p.run.def.IngestionSpec), p.run.worker.schemas(), p.run.roundBytes)
 	c.SetTableOptions(table.Options)
+	c.UseKeyEvidence(new(p.run.worker.tracker.keyEvidence()))
 	return c
 }
 

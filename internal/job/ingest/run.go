@@ -40,6 +40,8 @@ type run struct {
 	// positions has what [run.bucketPositions] has found.
 	positions map[routing.Target]map[int32]int64
 	history   eventHistory
+	// keyEvidence is shared by the run's converters.
+	keyEvidence convert.KeyEvidence
 	// storedTimes is nil unless the rows get the times that they have in the table which a refill replaces.
 	storedTimes *storedTimes
 	// mayWait reports whether a record can wait for a rebuild of the table. It is nil if none can.
@@ -69,6 +71,7 @@ func (r *run) table() (*tablecatalog.Table, error) { return r.target.table() }
 // newConverter returns one that skips the changes before a truncation, which may be nil.
 func (r *run) newConverter(t *truncation) *convert.Converter {
 	c := convert.New(r.def.IngestionSpec, r.worker.schemas(), r.roundBytes)
+	c.UseKeyEvidence(&r.keyEvidence)
 	if t != nil {
 		c.SkipBefore(t.Order)
 	}

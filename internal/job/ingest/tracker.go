@@ -148,3 +148,9 @@ func (t *tracker) isCaughtUp() bool {
 	}
 	return len(t.ends) > 0
 }
+
+func (t *tracker) keyEvidence() convert.KeyEvidence {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.progress.KeyEvidence
+}

@@ -184,10 +184,13 @@ func (a *assembly) add(parts []Part, failures []Failure) {
 }
 
 func (a *assembly) addDeletes(ctx context.Context, changes *Changes) error {
+	columns := slices.DeleteFunc(a.key.Fields(), a.isIncluded)
+	if len(columns) > 0 {
+		a.learnKeyForm(ctx, columns)
+	}
 	for _, part := range changes.Deletes {
 		a.addKeysWithVersions(part, changes)
 	}
-	columns := slices.DeleteFunc(a.key.Fields(), a.isIncluded)
 	switch {
 	case len(changes.Tombstones) == 0:
 		return nil
@@ -195,14 +198,9 @@ func (a *assembly) addDeletes(ctx context.Context, changes *Changes) error {
 		a.addKeys(withoutColumns(changes.Tombstones))
 		return nil
 	}
-	keys, err := a.readKeys(ctx, a.records, changes.Tombstones, columns)
-	if err != nil {
-		return err
-	}
 	before := len(a.failures)
-	a.add(nil, keys.Failures)
-	for _, part := range keys.Rows {
-		a.addKeys(part)
+	if err := a.addTombstones(ctx, changes.Tombstones, columns); err != nil {
+		return err
 	}
 	for i := range a.failures[before:] {
 		f := &a.failures[before+i]

@@ -102,6 +102,7 @@ type Converter struct {
 	skipBefore   Order
 	sawEnvelope  bool
 	decimalForms map[string]decimalForm
+	keyEvidence  *KeyEvidence
 	// hasFixedColumns means that the table exists, and that adding a column to it takes the right to alter it.
 	hasFixedColumns bool
 }
@@ -129,7 +130,7 @@ func hasOwnDecoder(spec protocol.IngestionSpec) bool {
 func New(spec protocol.IngestionSpec, schemas schema.Source, maxBytes int64) *Converter {
 	format, _ := decode.ParseFormat(spec.Format) // Debezium's encoding is detected
 	c := &Converter{
-		schemas: schemas, compatible: map[int32]bool{},
+		schemas: schemas, compatible: map[int32]bool{}, keyEvidence: &KeyEvidence{},
 		spec: spec, tableOptions: spec.Options, maxBytes: maxBytes, decimalForms: map[string]decimalForm{}, flexible: newFlexible(spec, maxBytes),
 		documents: newDocumentDecoder(spec, maxBytes),
 		values:    newReader(schemas, decode.Options{Format: format, Subject: spec.Subject, MaxBytes: int(maxBytes), Epoch: epochUnits[spec.Epoch]}),
