@@ -141,7 +141,7 @@ func (w *worker) presentRequest(ctx context.Context, c checkpoint) (*request, ma
 		if err != nil {
 			return nil, nil, err
 		}
-		if tables[name], err = w.observer.observe(ctx, t); err != nil {
+		if tables[name], err = w.observer.observeWhole(ctx, t, c.Sources[name]); err != nil {
 			return nil, nil, err
 		}
 	}

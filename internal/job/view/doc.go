@@ -6,6 +6,7 @@
 // # Invariants
 //
 //   - At its checkpoint, a view equals its query over the sources at the checkpoint's offsets. SQL reads a view there.
+//   - The state that SQL reads has all rows of each statement in a source, or none.
 //   - A checkpoint is stored only after its rows are durable, and only if no other worker has claimed the view since.
 //   - Before a worker writes, it claims the view. After that, each earlier write, be it another node's or its own failed one, can either
 //     be read or is refused. So no write lands unseen.

@@ -85,3 +85,19 @@ func TestSlicesOfAViewsRoundAreNotPublished(t *testing.T) {
 	}
 	require.Equal(t, []int64{10, 1, 10, 1, 35, 2}, published)
 }
+
+func TestSlicesOfAStatementAreNotPublished(t *testing.T) {
+	for lastCommit, want := range map[uint64][]int64{0: {20, 30, 35}, 7: {10, 10, 35}} {
+		var log meta.TableKind
+		now := partitions(span{End: 35})
+		now.LastCommit = lastCommit
+		s := between(protocol.PlanAdd, log, partitions(span{End: 10}), now)
+		s.sliceRows = 10
+		var published []int64
+		for p := s.step(); p.isDue; p = s.step() {
+			s.last = p.next
+			published = append(published, s.last.published().Inputs["t"].since(position{}))
+		}
+		require.Equal(t, want, published)
+	}
+}

@@ -52,9 +52,55 @@ func (ob *observer) observe(ctx context.Context, t *tablecatalog.Table) (observe
 	return o, nil
 }
 
+// maxWholeTries is how often a view looks for a moment between two statements before it backs off.
+const maxWholeTries = 100
+
+// observeWhole returns a table at a position that has all rows of each statement or none. For that it waits while one appends.
+// read is such a position of an earlier time, or empty.
+func (ob *observer) observeWhole(ctx context.Context, t *tablecatalog.Table, read position) (observed, error) {
+	for range maxWholeTries {
+		isWhole, err := ob.o.Tables.Buckets.BeginWholeRead(ctx, t)
+		if err != nil {
+			return observed{}, err
+		}
+		t, err = ob.o.Catalog.ByID(t.ID) // which has the partitions of the statements that have ended
+		if err != nil {
+			return observed{}, err
+		}
+		lastCommit := tablecatalog.LastCommit(ob.o.Meta.View(), t.ID)
+		o, err := ob.observe(ctx, t)
+		if err != nil {
+			return o, err
+		}
+		if o.hasSameEnds(read) { // so an idle view makes no request for the newest metadata
+			o.LastCommit = read.LastCommit
+			return o, nil
+		}
+		if isWhole(ctx) {
+			o.LastCommit = lastCommit
+			return o, nil
+		}
+	}
+	return observed{}, tableservice.Errorf(tableservice.Unavailable, "found no moment between two statements at which to read table %q", t.Name)
+}
+
 // observeSources returns each source as far as it has been written. For a view, that is the end of its last round. isReady is false
 // while such a view is being filled.
 func (ob *observer) observeSources(ctx context.Context, d *definition) (sources map[string]observed, isReady bool, err error) {
+	return ob.observeEachSource(d, func(t *tablecatalog.Table) (observed, error) { return ob.observe(ctx, t) })
+}
+
+// observeWholeSources is observeSources for a round, whose ends must lie between statements. read has those of the last round.
+func (ob *observer) observeWholeSources(ctx context.Context, d *definition, read moment) (sources map[string]observed, isReady bool, err error) {
+	return ob.observeEachSource(d, func(t *tablecatalog.Table) (observed, error) {
+		if ob.o.Catalog.IsView(t.ID) { // no statement writes to it
+			return ob.observe(ctx, t)
+		}
+		return ob.observeWhole(ctx, t, read[t.Name])
+	})
+}
+
+func (ob *observer) observeEachSource(d *definition, observe func(*tablecatalog.Table) (observed, error)) (sources map[string]observed, isReady bool, err error) {
 	sources = map[string]observed{}
 	isReady = true
 	for _, name := range d.Planned.Sources {
@@ -72,11 +118,11 @@ func (ob *observer) observeSources(ctx context.Context, d *definition) (sources 
 		if err != nil {
 			return nil, false, err
 		}
-		o, err := ob.observe(ctx, t)
+		o, err := observe(t)
 		if err != nil {
 			return nil, false, err
 		}
-		o.Columns = hashColumns(t, d.Planned.Columns[name])
+		o.Columns = hashColumns(o.table, d.Planned.Columns[name])
 		if ob.o.Catalog.IsView(t.ID) {
 			isReady = isReady && upstream.IsFilled
 			o.isOpen = false

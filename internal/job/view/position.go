@@ -16,6 +16,8 @@ type position struct {
 	Table   meta.TableID    `json:"table,omitempty"`
 	Columns columnHashes    `json:"columns,omitzero"`
 	Buckets map[bucket]span `json:"buckets,omitempty"`
+	// LastCommit is [tablecatalog.LastCommit]. Between two positions that differ in it lie the rows of a statement with several batches.
+	LastCommit uint64 `json:"last_commit,omitempty"`
 	// Pages names the page that lists those with further buckets. Only the stored form has it.
 	Pages string `json:"pages,omitempty"`
 }
@@ -112,5 +114,6 @@ func (p position) endingAt(earlier position) position {
 		buckets[b] = span{Start: min(now.Start, end), End: end}
 	}
 	p.Buckets = buckets
+	p.LastCommit = earlier.LastCommit
 	return p
 }

@@ -153,7 +153,8 @@ type checkpoint struct {
 	Sources moment   `json:"sources,omitempty"`
 	// Upstream is what the views among the sources had read, directly or not.
 	Upstream moment `json:"upstream,omitempty"`
-	// LastWhole is set while the view takes the rounds of another in slices. It is the last state that had whole ones.
+	// LastWhole is set while the view takes a statement, or the rounds of another view, in slices. It is the last state that had
+	// whole ones.
 	LastWhole *snapshot `json:"last_whole,omitempty"`
 	// Kept has the earlier states that requests need, the latest first.
 	Kept []snapshot `json:"kept,omitempty"`

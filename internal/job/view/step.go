@@ -88,10 +88,21 @@ func (s situation) addUpstream(p *step) {
 	p.next.LastWhole = nil
 	if p.isPartial && len(upstream) > 0 {
 		p.next.Upstream = nil
-		if s.last.IsFilled {
-			p.next.LastWhole = new(s.last.published())
+	}
+	if p.isPartial && s.last.IsFilled && (len(upstream) > 0 || s.hasNewStatement()) {
+		p.next.LastWhole = new(s.last.published())
+	}
+}
+
+// hasNewStatement reports whether a source has got a statement of several batches since the view's published state.
+func (s situation) hasNewStatement() bool {
+	published := s.last.published().Inputs
+	for name, now := range s.sources {
+		if now.LastCommit != published[name].LastCommit {
+			return true
 		}
 	}
+	return false
 }
 
 func (s situation) addSource(p *step, name string, now observed) {

@@ -260,7 +260,7 @@ func (w *worker) look(ctx context.Context) (s situation, isReady bool, err error
 	if s.view, err = w.observer.observe(ctx, t); err != nil {
 		return s, false, err
 	}
-	if s.sources, isReady, err = w.observer.observeSources(ctx, w.def); err != nil {
+	if s.sources, isReady, err = w.observer.observeWholeSources(ctx, w.def, s.last.Sources); err != nil {
 		return s, false, err
 	}
 	s.hasExpired = s.last.Outlives && w.def.DropsExpired
