@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/job/capture"
 	"github.com/tidemark-io/tidemark/internal/job/lake/lakehost"
+	"github.com/tidemark-io/tidemark/internal/job/view"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver/grpcauth"
 	"github.com/tidemark-io/tidemark/internal/listener/registryapi"
@@ -56,6 +57,7 @@ func (n *storageStage) openTables(context.Context) error {
 		KVOpenFiles: c.MaxOpenFiles / 8, // by default, half of the descriptors that logs' caches and connections leave
 	}
 	options.Announce = announce
+	options.ViewRetention = view.NewChangelogRetentions(n.meta, n.tables).Of
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.KVDir = filepath.Join(c.DataDir, datadir.KVDir)
 	}

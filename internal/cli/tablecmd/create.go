@@ -69,8 +69,8 @@ func AddDefinition(c *cobra.Command, schemaDoc string) *Definition {
 }
 
 func addStorageFlags(flags *pflag.FlagSet, age *time.Duration, bytes *int64, compression *string) {
-	cli.DurationVar(flags, age, "retention", 0, "delete rows that are older; 0 keeps them")
-	cli.SizeVar(flags, bytes, "retention-bytes", 0, "delete the oldest rows of a bucket that is larger; 0 keeps them")
+	cli.DurationVar(flags, age, "retention", 0, "delete a log's rows that are older; with a primary key, only the changelog's; 0 keeps them")
+	cli.SizeVar(flags, bytes, "retention-bytes", 0, "delete the oldest rows of a bucket that is larger; with a primary key, only the changelog's; 0 keeps them")
 	flags.StringVar(compression, "compression", "", "how rows are stored and sent (by default as their writer or the server compresses them)")
 	cli.NameValue(flags, "compression", "none|lz4|zstd")
 }

@@ -18,12 +18,16 @@ type Positions struct {
 	state *meta.State
 	// readers has the views by the names of their sources, as of state.
 	readers map[string][]*sourceReader
+	byTable map[meta.TableID]*sourceReader
 }
 
 // sourceReader is a view, and its checkpoint when that was last needed.
 type sourceReader struct {
-	table meta.TableID
-	last  checkpoint
+	table   meta.TableID
+	sources []string
+	// mayKeepExpired says that the view keeps what it has made of expired rows, if its source is a log.
+	mayKeepExpired bool
+	last           checkpoint
 }
 
 // NewPositions reads nothing yet.
@@ -62,6 +66,14 @@ func (ps *Positions) In(id meta.BucketID) map[string]int64 {
 		offsets[name] = next
 	}
 	return offsets
+}
+
+// readerOf returns nil unless a table is a view. The caller must not use the result's checkpoint, which ps.mu guards.
+func (ps *Positions) readerOf(id meta.TableID) *sourceReader {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.refreshLocked()
+	return ps.byTable[id]
 }
 
 // CarriesTotalsThrough reports whether a view would lose what it has made of expired rows if a replaced table were dropped.
@@ -118,12 +130,14 @@ func (ps *Positions) refreshLocked() *meta.State {
 		return ps.state
 	}
 	ps.readers = map[string][]*sourceReader{}
+	ps.byTable = map[meta.TableID]*sourceReader{}
 	for id := range definedIDs(ps.state) {
 		d, err := loadDefinition(ps.state, id)
 		if err != nil { // it does not run, and reports that itself
 			continue
 		}
-		r := &sourceReader{table: id}
+		r := &sourceReader{table: id, sources: d.Planned.Sources, mayKeepExpired: !d.DropsExpired && d.Planned.onlyReadsChanges()}
+		ps.byTable[id] = r
 		for _, source := range d.Planned.Sources {
 			ps.readers[source] = append(ps.readers[source], r)
 		}

@@ -52,6 +52,8 @@ type Options struct {
 	Lake Lake
 	// Hold returns what retention by age has to keep of a bucket's log. It may be nil.
 	Hold func(meta.BucketID) kafkalog.Hold
+	// ViewRetention returns the retention of a view's changelog, for a primary-key table that has none of its own. It may be nil.
+	ViewRetention func(meta.TableID) logtablet.Retention
 	// RenewCatalog makes the object store's catalog forget what the metadata no longer has. It may be nil.
 	RenewCatalog func(context.Context) error
 	// Standalone makes this node lead every bucket. Otherwise it leads those that the controller assigns to it.

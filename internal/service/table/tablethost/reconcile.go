@@ -2,6 +2,7 @@ package tablethost
 
 import (
 	"context"
+	"maps"
 	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
@@ -38,7 +39,12 @@ func (rc *reconciler) reconcile() {
 	view, changed := rc.slots.follow(earlier, rc.unswept)
 	rc.reconciled = view
 	rc.readers.dropOutdated(changed)
-	for id := range tablecatalog.Changed(earlier, view) {
+	tables := tablecatalog.Changed(earlier, view)
+	if len(tables) > 0 || len(tablecatalog.WithChangedKey(earlier, view, tablecatalog.ViewPrefix)) > 0 {
+		// The retention of a view follows from its definition and its sources.
+		maps.Copy(tables, tablecatalog.WithChangedKey(meta.Empty(), view, tablecatalog.ViewPrefix))
+	}
+	for id := range tables {
 		rc.followTable(view, id)
 	}
 	if len(rc.unswept) > 0 {

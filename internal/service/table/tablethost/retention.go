@@ -25,6 +25,9 @@ func (rt *retainer) retention(id meta.TableID) logtablet.Retention {
 	if !t.Keyed() {
 		return r
 	}
+	if r.Age <= 0 && r.Bytes <= 0 && rt.o.ViewRetention != nil {
+		r = rt.o.ViewRetention(id)
+	}
 	r.SinceMs = t.Lifecycle.StagedMs
 	if t.Lifecycle.Phase.IsRebuilding() { // which reads the times of rows from changes that are about to expire
 		r.Age = 2 * min(r.Age, math.MaxInt64/2)
