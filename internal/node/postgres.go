@@ -5,10 +5,10 @@ import (
 	"net"
 
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
-	"github.com/tidemark-io/tidemark/internal/listener/pgserver"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/internal/service/security"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlsession"
 )
 
 func checkPostgres(c Config) error {
@@ -39,12 +39,12 @@ func (n *listenerStage) openPostgres(ctx context.Context) error {
 		return err
 	}
 	n.postgresAddr = l.Addr()
-	sessions := new(pgserver.Sessions)
-	server := pgserver.New(pgserver.Options{
+	sessions := new(sqlsession.Sessions)
+	server := sqlsession.New(sqlsession.Options{
 		SQL: n.sql, Tables: n.tableService, Gate: n.gate(security.Postgres, address, l.Addr()), Quotas: n.security.Quotas(),
 		MaxPendingConnections: c.MaxPendingConnections, WriteTimeout: c.SQL.Timeout, Version: c.Version, Log: n.log,
 		PostgresSemantics: !c.Tables.DisablePostgresSemantics,
-		Memory: pgserver.Memory{
+		Memory: sqlsession.Memory{
 			Connections: n.memory.Counted(memplan.PostgresConnections), Statements: n.memory.Counted(memplan.PostgresStatements),
 			Messages: n.memory.Bound(memplan.PostgresMessages), Results: n.memory.Bound(memplan.PostgresResults),
 		},

@@ -8,13 +8,13 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver/grpcauth"
-	"github.com/tidemark-io/tidemark/internal/listener/pgserver"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
 	"github.com/tidemark-io/tidemark/internal/node/config"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlforward"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlsession"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
@@ -124,11 +124,11 @@ func (n *jobStage) newSQLWorkers() *sqlpool.Pool {
 // serveSQLWorkers starts the Flight server through which the workers read.
 func (n *listenerStage) serveSQLWorkers(finished func(call, code string, took time.Duration)) {
 	pool := n.sqlWorkers
-	catalog := flightserver.NewAction("Get the tables of PostgreSQL's catalog: {known}", pgserver.CatalogTables(n.tableService))
+	catalog := flightserver.NewAction("Get the tables of PostgreSQL's catalog: {known}", sqlsession.CatalogTables(n.tableService))
 	reads := flightserver.NewForWorkers(flightserver.Options{
 		Tables: n.tableService, Meta: n.meta, Memory: n.memory, Finished: finished, Log: n.log,
 		ServerOptions: grpcauth.DelegateOptions(n.security.Quotas()),
-		Actions:       map[string]flightserver.Action{pgserver.ActionCatalogTables: catalog},
+		Actions:       map[string]flightserver.Action{sqlsession.ActionCatalogTables: catalog},
 	})
 	n.serve("the SQL workers", func() error { return reads.Serve(pool.Listener()) }, func(ctx context.Context) error {
 		pool.Close()

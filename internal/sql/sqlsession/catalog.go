@@ -1,0 +1,112 @@
+package sqlsession
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
+)
+
+// sessionState is what a worker is told with each statement.
+type sessionState struct {
+	User     string            `json:"user"`
+	ID       uint32            `json:"id"`
+	Settings map[string]string `json:"settings"`
+	// Parameters are all of the type describedParameter, or all of the type boundParameter.
+	Parameters []any `json:"parameters"`
+	// Schemas are those of the search path that exist.
+	Schemas []string `json:"schemas"`
+	// Written is a CREATE statement with its comments and indentation, which a view keeps.
+	Written string `json:"written,omitempty"`
+	// Catalog is set if the statement may read it.
+	Catalog *catalog `json:"catalog,omitempty"`
+}
+
+// catalog has the parts of pg_catalog and information_schema that are not of tables. For those, a worker calls [CatalogTables].
+type catalog struct {
+	Types []pgtypes.Base `json:"types"`
+	// Activity is set if the statement names pg_stat_activity.
+	Activity []activityRow `json:"activity,omitempty"`
+}
+
+var catalogWords = []string{
+	"information_schema", "format_type", "obj_description", "col_description", "shobj_description",
+	"regclass", "regtype", "regnamespace", "regproc", "to_regclass", "to_regtype", "to_regnamespace",
+}
+
+// readsCatalog reports whether a statement may name a table, type or function of the catalog.
+func readsCatalog(t tokens) bool {
+	for i, each := range t {
+		if !each.isName() {
+			continue
+		}
+		name := each.value()
+		isCall := t.at(i + 1).is("(")
+		isColumn := !isCall && !t.at(i+1).is(".") && (t.at(i-1).is("select") || t.at(i+1).is("from"))
+		if (strings.HasPrefix(name, "pg_") && !isColumn) || (isCall && strings.HasSuffix(name, "_privilege")) || slices.Contains(catalogWords, name) {
+			return true
+		}
+	}
+	return false
+}
+
+// readsNoTable reports whether a query has only functions, subqueries and the catalog after FROM and JOIN. That decides no more than
+// which worker it may have, so a table after a comma goes unnoticed.
+func readsNoTable(t tokens) bool {
+	if !t.begins("select") && !t.begins("with") && !t.begins("values") {
+		return false
+	}
+	isDefined := map[string]bool{} // by WITH
+	var calls []string             // the word before each open parenthesis
+	for i, each := range t {
+		switch {
+		case each.is("("):
+			calls = append(calls, t.at(i-1).value())
+		case each.is(")") && len(calls) > 0:
+			calls = calls[:len(calls)-1]
+		case t[i+1:].begins("as", "("):
+			isDefined[each.value()] = true
+		case each.is("from") && len(calls) > 0 && slices.Contains([]string{"extract", "substring", "trim", "overlay"}, calls[len(calls)-1]):
+		case each.is("join"), each.is("from") && !t.at(i-1).is("distinct"):
+			source := t[i+1:]
+			for source.begins("(") || source.begins("lateral") {
+				source.next()
+			}
+			name := source.next().value()
+			isCatalog := strings.HasPrefix(name, "pg_") || name == "information_schema"
+			if !isCatalog && !isDefined[name] && name != "select" && name != "with" && !source.begins("(") {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// request returns a statement for a worker.
+func (c *session) request(ctx context.Context, t tokens, parameters []any) (request sqlpool.Statement, err error) {
+	request.Query = t.String()
+	state := sessionState{User: c.user, ID: c.key.ProcessID, Settings: c.settings.values, Parameters: parameters}
+	state.Schemas = c.existingSchemas(ctx)
+	if t.createsView() {
+		if err := c.temporaryNames().checkView(t); err != nil {
+			return request, err
+		}
+		state.Schemas = slices.DeleteFunc(slices.Clone(state.Schemas), auth.IsTemporary)
+	}
+	if t.begins("create") {
+		state.Written = t.written()
+	}
+	if readsCatalog(t) {
+		state.Catalog = &catalog{Types: slices.Concat(pgtypes.Bases, pgtypes.CatalogBases)}
+		if slices.ContainsFunc(t, func(t token) bool { return t.isName() && t.value() == "pg_stat_activity" }) {
+			state.Catalog.Activity = c.visibleActivity()
+		}
+	}
+	request.ReadsNoTable = readsNoTable(t)
+	request.Postgres, err = json.Marshal(state)
+	return request, err
+}

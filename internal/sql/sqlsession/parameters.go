@@ -1,0 +1,108 @@
+package sqlsession
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+)
+
+// maxBoundBytes bounds a statement with the values of its parameters.
+const maxBoundBytes = 4 << 20
+
+var errTooLong = errorf("54000", "the statement has more than %d bytes with the values of its parameters", maxBoundBytes)
+
+// castAt returns the type and the length of a cast that begins t, or zeros if there is none to a type of package pgtypes. One with a
+// precision does not count, since it changes a value.
+func castAt(t tokens) (oid uint32, length int) {
+	if !t.take("::") {
+		return 0, 0
+	}
+	oid, length = typeAt(t)
+	if oid == 0 {
+		return 0, 0
+	}
+	return oid, 1 + length
+}
+
+// typeAt is [castAt] for the name of the type.
+func typeAt(t tokens) (oid uint32, length int) {
+	rest := t
+	rest.take("pg_catalog", ".")
+	name := rest.next().value()
+	for _, words := range [][]string{{"precision"}, {"varying"}, {"with", "time", "zone"}, {"without", "time", "zone"}} {
+		if rest.take(words...) {
+			name += " " + strings.Join(words, " ")
+		}
+	}
+	oid = pgtypes.Named(name)
+	if oid == 0 || oid == pgtype.QCharOID || rest.begins("(") {
+		return 0, 0
+	}
+	if rest.take("[", "]") {
+		oid = pgtypes.ArrayOf(oid)
+	}
+	if rest.begins("[") {
+		return 0, 0
+	}
+	return oid, len(t) - len(rest)
+}
+
+func isText(oid uint32) bool {
+	return oid == pgtype.TextOID || oid == pgtype.VarcharOID || oid == pgtype.BPCharOID || oid == pgtype.NameOID
+}
+
+// describedParameter is what a worker is told of a parameter that has no value yet.
+type describedParameter struct {
+	// Type is DuckDB's, or empty if the worker is to infer it.
+	Type string `json:"type"`
+}
+
+// boundParameter is what a worker is told of a parameter with its value.
+type boundParameter struct {
+	// Type is DuckDB's, or empty if the value takes that of its place.
+	Type       string  `json:"type"`
+	Text       *string `json:"text"` // nil for a null
+	IsInferred bool    `json:"is_inferred"`
+}
+
+func describedParameters(types []uint32) []any {
+	parameters := make([]any, len(types))
+	for i, oid := range types {
+		kind := pgtypes.InDuckDB(oid)
+		if isText(oid) || oid == pgtype.QCharOID {
+			kind = "VARCHAR"
+		}
+		parameters[i] = describedParameter{Type: kind}
+	}
+	return parameters
+}
+
+// boundParameters fails if the statement would be too long once the worker has put the values into it.
+func boundParameters(t tokens, types []uint32, values []pgtypes.Value) ([]any, error) {
+	size := 0
+	for _, each := range t {
+		size += len(each.text)
+		if each.kind != parameterToken {
+			continue
+		}
+		if each.number() >= len(values) {
+			return nil, errorf("42P02", "there is no parameter %.20s", each.text)
+		}
+		size += len(values[each.number()].Text)
+	}
+	if size > maxBoundBytes {
+		return nil, errTooLong
+	}
+	parameters := make([]any, len(values))
+	for i, v := range values {
+		parameter := boundParameter{Type: pgtypes.InDuckDB(cmp.Or(v.OID, types[i])), IsInferred: v.IsInferred}
+		if !v.IsNull {
+			parameter.Text = &v.Text
+		}
+		parameters[i] = parameter
+	}
+	return parameters, nil
+}

@@ -1,0 +1,244 @@
+package sqlsession
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// transaction holds no snapshot and cannot undo a write, so it only groups settings, cursors and reads. A session always has one.
+type transaction struct {
+	kind      transactionKind
+	hasFailed bool
+	// committed are the settings without those of SET LOCAL.
+	committed *settings
+	// savepoints begins with the start of the transaction, which has no name.
+	savepoints []savepoint
+	// writes counts the statements that have changed tables, and rows what they have stored or deleted.
+	writes, rows int64
+	// blockWrites counts the statements after BEGIN that may have changed tables, and hasFailedWrite is set if one of those failed.
+	blockWrites    int64
+	hasFailedWrite bool
+	reads          readSet
+}
+
+type transactionKind uint8
+
+const (
+	untilSync     transactionKind = iota // or for a query of one statement
+	implicitBlock                        // of a query with several statements
+	explicitBlock                        // after BEGIN
+)
+
+type savepoint struct {
+	name                string
+	settings, committed *settings
+	portals             int64 // how many the session had opened
+	blockWrites         int64 // of the transaction until then
+}
+
+const maxSavepoints = 1000
+
+func (c *session) savepoint(name string) savepoint {
+	return savepoint{name: name, settings: c.settings, committed: c.tx.committed, portals: c.portalsOpened, blockWrites: c.tx.blockWrites}
+}
+
+func (c *session) restore(s savepoint) {
+	c.settings = s.settings
+	c.tx.committed = s.committed
+	c.closePortals(func(p *portal) bool { return p.number > s.portals })
+}
+
+func (c *session) startTransaction() {
+	clear(c.tx.savepoints)
+	if level := c.settings.values[defaultIsolation]; level != c.settings.values[transactionIsolation] {
+		c.settings, _ = c.settings.with(transactionIsolation, level) // both take the same values
+	}
+	c.tx = transaction{committed: c.settings, savepoints: c.tx.savepoints[:0]}
+	c.tx.savepoints = append(c.tx.savepoints, c.savepoint(""))
+}
+
+// endTransaction also starts the next one.
+func (c *session) endTransaction(commits bool) {
+	if !commits {
+		c.restore(c.tx.savepoints[0])
+	}
+	c.settings = c.tx.committed
+	c.closePortals(func(p *portal) bool { return !p.isHeld })
+	c.startTransaction()
+}
+
+// keptWrites tells what a rollback does not undo, although it would in PostgreSQL.
+func (tx *transaction) keptWrites() string {
+	return fmt.Sprintf("The earlier statements of this batch or transaction are not rolled back (statements that wrote: %d, rows: %d)", tx.writes, tx.rows)
+}
+
+// noteWrite records a statement that may have changed tables.
+func (tx *transaction) noteWrite(hasFailed bool) {
+	if tx.kind != explicitBlock {
+		return
+	}
+	tx.blockWrites++
+	tx.hasFailedWrite = tx.hasFailedWrite || hasFailed
+}
+
+// notRolledBack returns the error of a rollback to a savepoint, or nil if the block has written nothing since.
+func (tx *transaction) notRolledBack(to savepoint) error {
+	if tx.blockWrites == to.blockWrites {
+		return nil
+	}
+	stays := fmt.Sprintf("statements that wrote: %d, rows: %d", tx.writes, tx.rows)
+	if tx.hasFailedWrite {
+		stays += "; also what a failed statement has stored, as its error says"
+	}
+	// After an error of most other classes, dlt would send the transaction again, and so store its rows twice.
+	return &sqlError{code: "42000", message: "writes cannot be rolled back, so those of this transaction stay (" + stays + ")", hasOutcome: true}
+}
+
+// fail reports an error, and rolls back unless the client must do that.
+func (c *session) fail(err error) {
+	c.sendError("ERROR", toSQLError(err))
+	if c.tx.kind == explicitBlock {
+		c.tx.hasFailed = true
+	} else {
+		c.endTransaction(false)
+	}
+}
+
+// begin makes the statements since the last Sync part of the block.
+func (c *session) begin(modes tokens) error {
+	if c.tx.kind == explicitBlock {
+		c.warn("25001", "there is already a transaction in progress")
+		return c.setModes(modes, "")
+	}
+	c.tx.kind = implicitBlock // which an error ends
+	if err := c.setModes(modes, ""); err != nil {
+		return err
+	}
+	c.tx.kind = explicitBlock
+	return nil
+}
+
+// setModes reads the modes of a transaction. prefix makes them the default ones.
+func (c *session) setModes(t tokens, prefix string) (err error) {
+	for len(t) > 0 && err == nil {
+		switch {
+		case t.take(","), t.take("deferrable"), t.take("not", "deferrable"):
+		case t.take("read", "only"):
+			err = c.change(prefix+"transaction_read_only", "on", false)
+		case t.take("read", "write"):
+			err = c.change(prefix+"transaction_read_only", "off", false)
+		case t.take("isolation", "level"):
+			level := t.next().value()
+			if level != "serializable" {
+				level += " " + t.next().value()
+			}
+			err = c.change(prefix+"transaction_isolation", level, false)
+		default:
+			err = t.unexpected()
+		}
+	}
+	return err
+}
+
+// finish runs COMMIT or ROLLBACK, after its first word.
+func (c *session) finish(t tokens, commits bool) (tag string, _ error) {
+	if !t.take("transaction") {
+		t.take("work")
+	}
+	if !commits && t.take("to") {
+		return "ROLLBACK", c.leaveSavepoint(t, true)
+	}
+	chains := !t.take("and", "no", "chain") && t.take("and", "chain")
+	if err := t.end(); err != nil {
+		return "", err
+	}
+	if c.tx.kind != explicitBlock && chains {
+		return "", errorf("25P01", "AND CHAIN can only be used in transaction blocks")
+	}
+	if c.tx.kind != explicitBlock {
+		c.warn("25P01", "there is no transaction in progress")
+	}
+	tag = "COMMIT"
+	if !commits || c.tx.hasFailed {
+		tag = "ROLLBACK"
+	}
+	if err := c.tx.notRolledBack(c.tx.savepoints[0]); err != nil && tag == "ROLLBACK" {
+		c.endTransaction(false) // so that the client can go on
+		return "", err
+	}
+	if tag == "ROLLBACK" && c.tx.writes > 0 { // before any BEGIN, where earlier releases only warn
+		c.warn("01000", c.tx.keptWrites())
+	}
+	readOnly := c.settings.values["transaction_read_only"]
+	level := c.settings.values[transactionIsolation]
+	c.endTransaction(tag == "COMMIT")
+	if !chains {
+		return tag, nil
+	}
+	c.tx.kind = explicitBlock
+	return tag, c.changeAll([]settingChange{{name: "transaction_read_only", value: readOnly}, {name: transactionIsolation, value: level}})
+}
+
+var errNoBlock = errorf("25P01", "savepoints can only be used in transaction blocks")
+
+func (c *session) addSavepoint(t tokens) error {
+	switch {
+	case len(t) != 1 || !t[0].isName():
+		return t.unexpected()
+	case c.tx.kind != explicitBlock:
+		return errNoBlock
+	case len(c.tx.savepoints) > maxSavepoints || len(t[0].text) > maxSettingBytes:
+		return errorf("54000", "a transaction has at most %d savepoints, with names of %d bytes", maxSavepoints, maxSettingBytes)
+	}
+	c.tx.savepoints = append(c.tx.savepoints, c.savepoint(strings.Clone(t[0].value())))
+	return nil
+}
+
+// leaveSavepoint runs RELEASE or ROLLBACK TO, after those words.
+func (c *session) leaveSavepoint(t tokens, rollsBack bool) error {
+	t.take("savepoint")
+	if len(t) != 1 {
+		return t.unexpected()
+	}
+	b := &c.tx
+	if b.kind != explicitBlock {
+		return errNoBlock
+	}
+	for i, s := range slices.Backward(b.savepoints) {
+		if i == 0 || s.name != t[0].value() {
+			continue
+		}
+		if err := b.notRolledBack(s); err != nil && rollsBack {
+			return err
+		}
+		b.savepoints = b.savepoints[:i]
+		if rollsBack {
+			b.savepoints = append(b.savepoints, s)
+			b.hasFailed = false
+			c.restore(s)
+		}
+		return nil
+	}
+	return errorf("3B001", "savepoint %.100q does not exist", t[0].value())
+}
+
+// checkBlock refuses a statement in a block that has failed, unless it can end that.
+func (c *session) checkBlock(st *statement) error {
+	if !c.tx.hasFailed || slices.Contains([]string{"", "commit", "end", "rollback", "abort"}, st.verb) {
+		return nil
+	}
+	return errAborted
+}
+
+// checkWrite refuses a statement that changes a table, if a client could expect to roll it back.
+func (c *session) checkWrite() error {
+	if c.tx.kind == explicitBlock && c.settings.values[autocommitWrites] != "on" {
+		return errorf("25001", "a statement that writes cannot run inside a transaction block, since it cannot be rolled back; use autocommit, "+
+			"or let each write take effect at once with SET %s = on, or with the connection option -c %[1]s=on", autocommitWrites)
+	}
+	if c.settings.values["default_transaction_read_only"] == "on" || c.settings.values["transaction_read_only"] == "on" {
+		return errorf("25006", "cannot write in a read-only session")
+	}
+	return c.checkReadsBeforeWrite()
+}
