@@ -5,6 +5,7 @@ import (
 	"net"
 
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/listener/pgserver"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/internal/service/security"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -39,16 +40,14 @@ func (n *listenerStage) openPostgres(ctx context.Context) error {
 		return err
 	}
 	n.postgresAddr = l.Addr()
-	sessions := new(sqlsession.Sessions)
-	server := sqlsession.New(sqlsession.Options{
-		SQL: n.sql, Tables: n.tableService, Gate: n.gate(security.Postgres, address, l.Addr()), Quotas: n.security.Quotas(),
-		MaxPendingConnections: c.MaxPendingConnections, WriteTimeout: c.SQL.Timeout, Version: c.Version, Log: n.log,
-		PostgresSemantics: !c.Tables.DisablePostgresSemantics,
-		Memory: sqlsession.Memory{
-			Connections: n.memory.Counted(memplan.PostgresConnections), Statements: n.memory.Counted(memplan.PostgresStatements),
-			Messages: n.memory.Bound(memplan.PostgresMessages), Results: n.memory.Bound(memplan.PostgresResults),
-		},
-		Sessions: sessions, Failed: observe.Postgres(n.env.Reg, sessions.Len),
+	sessions := sqlsession.New(sqlsession.Options{
+		SQL: n.sql, Tables: n.tableService, Quotas: n.security.Quotas(), Version: c.Version, PostgresSemantics: !c.Tables.DisablePostgresSemantics,
+		StatementMemory: n.memory.Counted(memplan.PostgresStatements), ResultMemory: n.memory.Bound(memplan.PostgresResults),
+	})
+	server := pgserver.New(pgserver.Options{
+		Gate: n.gate(security.Postgres, address, l.Addr()), Sessions: sessions, Failed: observe.Postgres(n.env.Reg, sessions.Len), Log: n.log,
+		MaxPendingConnections: c.MaxPendingConnections, WriteTimeout: c.SQL.Timeout,
+		Memory: pgserver.Memory{Connections: n.memory.Counted(memplan.PostgresConnections), Messages: n.memory.Bound(memplan.PostgresMessages)},
 	})
 	n.serve("the PostgreSQL listener", func() error { return server.Serve(l) }, server.Shutdown)
 	n.showListener("postgres", l.Addr(), "")

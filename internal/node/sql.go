@@ -41,7 +41,7 @@ func (n *jobStage) newSQL(workers *sqlpool.Pool, names *sqlwrite.UnfinishedNames
 		SortDir: n.rebuilds.SortDir(), NodeEpoch: n.member.Epoch,
 	})
 	newServer := func(workers *sqlpool.Pool) *sqlserver.Server {
-		return sqlserver.New(sqlserver.Options{Tables: n.tableService, Version: c.Version, Workers: workers, Writes: writes, Quotas: n.security.Quotas()})
+		return sqlserver.New(sqlserver.Options{Tables: n.tableService, Workers: workers, Writes: writes, Quotas: n.security.Quotas()})
 	}
 	n.sql = newServer(workers)
 	n.remoteSQL = n.sql

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/job/view"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver/grpcauth"
+	"github.com/tidemark-io/tidemark/internal/listener/flightserver/sqlhandler"
 	"github.com/tidemark-io/tidemark/internal/listener/registryapi"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -120,7 +121,7 @@ func (n *listenerStage) openFlight(ctx context.Context) error {
 	}
 	pending := grpcauth.Limits{Connections: c.MaxPendingConnections, Memory: n.memory.Bytes(memplan.PendingLogins)}
 	server := flightserver.New(flightserver.Options{
-		Tables: n.tableService, Meta: n.meta, Memory: n.memory, SQL: n.sql, Actions: actions,
+		Tables: n.tableService, Meta: n.meta, Memory: n.memory, SQL: sqlhandler.New(n.sql, n.tableService, n.config.Version), Actions: actions,
 		ServerOptions: grpcauth.ServerOptions(n.gate(security.Flight, c.Tables.Flight.Listen, l.Addr()), n.security.Quotas(), pending),
 		TLS:           auth.ProtocolOf(c.Tables.Flight.Listen).TLS(), Finished: finished, Log: n.log,
 	})

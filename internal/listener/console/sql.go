@@ -83,14 +83,14 @@ func (r *request) decodeStatement() (string, error) {
 }
 
 // runStatement runs the statement in the body with the caller's rights, until it is done or the caller hangs up.
-func (r *request) runStatement(ctx context.Context, out sqlserver.Output) error {
+func (r *request) runStatement(ctx context.Context, access sqlserver.Access, out sqlserver.Output) error {
 	statement, err := r.decodeStatement()
 	if err != nil {
 		return err
 	}
 	// Nothing is written for as long as the statement takes to yield a row.
 	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Time{}) // a recorder has none
-	if err := r.node.SQL.Run(ctx, statement, out); err != nil {
+	if err := r.node.SQL.Answer(ctx, sqlserver.Query{Text: statement}, access, out); err != nil {
 		return explained(err, tableservice.Message(err))
 	}
 	return nil
@@ -109,7 +109,7 @@ func (r *request) querySQL() (any, error) {
 		ctx = named
 	}
 	res := &result{Columns: []arrowtext.Column{}, Rows: [][]*string{}}
-	if err := r.runStatement(sqlserver.WithWrites(ctx), res); err != nil && !res.More {
+	if err := r.runStatement(ctx, sqlserver.ReadOrWrite, res); err != nil && !res.More {
 		return nil, err
 	}
 	res.Warnings = warnings.Take()
@@ -150,5 +150,5 @@ func (r *request) downloadSQL() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, d.finish(r.runStatement(r.ctx, d))
+	return nil, d.finish(r.runStatement(r.ctx, sqlserver.ReadOnly, d))
 }

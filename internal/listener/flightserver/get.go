@@ -16,12 +16,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/listener/flightserver/sqlhandler"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 )
 
 func (s *service) DoGet(ticket *flight.Ticket, stream flight.FlightService_DoGetServer) error {
-	if sqlserver.IsCommand(ticket.Ticket) {
+	if sqlhandler.IsCommand(ticket.Ticket) {
 		return withoutRedirect(s.getSQL(ticket, stream))
 	}
 	var tagged struct{ Op string }

@@ -11,8 +11,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/listener/flightserver/sqlhandler"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -53,7 +53,7 @@ func withStaleReads(ctx context.Context) context.Context {
 }
 
 func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.SchemaResult, error) {
-	if sqlserver.IsCommand(descriptor.Cmd) {
+	if sqlhandler.IsCommand(descriptor.Cmd) {
 		schema, err := s.sql.Calls().GetSchema(ctx, descriptor)
 		return schema, withoutRedirect(err)
 	}
@@ -65,7 +65,7 @@ func (s *service) GetSchema(ctx context.Context, descriptor *flight.FlightDescri
 }
 
 func (s *service) GetFlightInfo(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.FlightInfo, error) {
-	if sqlserver.IsCommand(descriptor.Cmd) {
+	if sqlhandler.IsCommand(descriptor.Cmd) {
 		info, err := s.sql.Calls().GetFlightInfo(ctx, descriptor)
 		return info, withoutRedirect(err)
 	}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/listener/flightserver/sqlhandler"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 )
 
 func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
@@ -18,7 +18,7 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 	if err != nil {
 		return err
 	}
-	if sqlserver.IsCommand(first.FlightDescriptor.GetCmd()) {
+	if sqlhandler.IsCommand(first.FlightDescriptor.GetCmd()) {
 		return withoutRedirect(s.putSQL(ctx, cancel, stream, in, first))
 	}
 	var tagged struct{ Op string }

@@ -35,9 +35,9 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver/flightlimit"
+	"github.com/tidemark-io/tidemark/internal/listener/flightserver/sqlhandler"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 )
 
 // Options configure [New].
@@ -45,7 +45,7 @@ type Options struct {
 	Tables *tableservice.Service
 	Meta   *meta.Log
 	// SQL answers the commands of Flight SQL.
-	SQL *sqlserver.Server
+	SQL *sqlhandler.Handler
 	// TLS says that clients reach the nodes over TLS.
 	TLS bool
 	// Memory bounds the messages being received, and the decompressed size of the large batches in progress.
@@ -73,7 +73,7 @@ type service struct {
 	actions  map[string]Action // of the table service
 	decoding *budget.Budget
 	buffers  *bufpool.Pool // for the batches of writes, and those that scans decompress
-	sql      *sqlserver.Server
+	sql      *sqlhandler.Handler
 }
 
 // New returns a server that has no listener yet.

@@ -30,6 +30,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/listener/flightserver/sqlhandler"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/table/logstats"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -60,7 +61,7 @@ func run(t *testing.T, test func(*rig)) {
 			NewWriterID: func(context.Context) (int64, error) { return 1, nil },
 		})
 		defer tables.Close()
-		sql := sqlserver.New(sqlserver.Options{Tables: tables, Version: "test"})
+		sql := sqlhandler.New(sqlserver.New(sqlserver.Options{Tables: tables}), tables, "test")
 		server := New(Options{Tables: tables, SQL: sql, Meta: n.Meta, Memory: memplan.New(1 << 30), Log: log, Actions: map[string]Action{
 			"panic": NewAction("Panics", func(context.Context, empty) (empty, error) { panic("unexpected input") }),
 		}})

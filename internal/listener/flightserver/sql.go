@@ -18,8 +18,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
+	"github.com/tidemark-io/tidemark/internal/listener/flightserver/sqlhandler"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 )
 
 // sqlActions describes the actions of Flight SQL that are served.
@@ -120,7 +120,7 @@ func (s *service) putSQL(ctx context.Context, cancel func(), stream flight.Fligh
 	case *flightpb.CommandStatementIngest:
 		result, err = s.ingestSQL(ctx, cancel, in, first, command)
 	default:
-		err = sqlserver.ErrUnsupported
+		err = sqlhandler.ErrUnsupported
 	}
 	if err != nil {
 		return err
@@ -133,17 +133,16 @@ func (s *service) putSQL(ctx context.Context, cancel func(), stream flight.Fligh
 }
 
 func (s *service) bindSQL(ctx context.Context, in *inbox, first *flight.FlightData, command *flightpb.CommandPreparedStatementQuery) (proto.Message, error) {
-	binder, err := s.sql.Bind(ctx, command.PreparedStatementHandle)
+	bound, err := s.sql.Bind(ctx, command.PreparedStatementHandle, func(take func(arrow.RecordBatch) error) error {
+		if _, err := in.schema(ctx, first); err != nil {
+			return err
+		}
+		return in.each(ctx, false, func(batch input) error { return take(batch.rows) })
+	})
 	if err != nil {
 		return nil, err
 	}
-	if _, err := in.schema(ctx, first); err != nil {
-		return nil, err
-	}
-	if err := in.each(ctx, false, func(batch input) error { return binder.Add(batch.rows) }); err != nil {
-		return nil, err
-	}
-	return &flightpb.DoPutPreparedStatementResult{PreparedStatementHandle: binder.Handle()}, nil
+	return &flightpb.DoPutPreparedStatementResult{PreparedStatementHandle: bound}, nil
 }
 
 func (s *service) ingestSQL(

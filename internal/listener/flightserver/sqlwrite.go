@@ -12,7 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
-	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/listener/flightserver/sqlhandler"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
@@ -65,9 +65,9 @@ func (s *service) putSQLWrite(ctx context.Context, stream flight.FlightService_D
 
 func (s *service) updateSQL(ctx context.Context, command *flightpb.CommandStatementUpdate) (proto.Message, error) {
 	if len(command.TransactionId) > 0 {
-		return nil, sqlserver.ErrTransaction
+		return nil, sqlhandler.ErrTransaction
 	}
-	rows, err := s.sql.Execute(ctx, sqlpool.Statement{Query: command.Query})
+	rows, err := s.sql.Execute(ctx, command.Query)
 	return &flightpb.DoPutUpdateResult{RecordCount: rows}, err
 }
 

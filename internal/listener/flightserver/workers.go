@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/listener/flightserver/sqlhandler"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 )
 
 // workerActions are those that db.sql needs. They change no table.
@@ -35,14 +35,14 @@ type workerService struct {
 }
 
 func (w *workerService) GetFlightInfo(ctx context.Context, descriptor *flight.FlightDescriptor) (*flight.FlightInfo, error) {
-	if sqlserver.IsCommand(descriptor.Cmd) {
+	if sqlhandler.IsCommand(descriptor.Cmd) {
 		return nil, errNotForWorkers
 	}
 	return w.service.GetFlightInfo(ctx, descriptor)
 }
 
 func (w *workerService) DoGet(ticket *flight.Ticket, stream flight.FlightService_DoGetServer) error {
-	if sqlserver.IsCommand(ticket.Ticket) {
+	if sqlhandler.IsCommand(ticket.Ticket) {
 		return errNotForWorkers
 	}
 	return w.service.DoGet(ticket, stream)

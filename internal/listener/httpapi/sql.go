@@ -97,10 +97,12 @@ func (r *request) run(s statement, out *output) error {
 	if admin.IsLocal(r.http) {
 		server = r.o.LocalSQL
 	}
-	if values == nil {
-		err = server.Run(r.ctx, s.Query, out)
-	} else {
-		err = server.RunBound(r.ctx, s.Query, values, out)
+	query := sqlserver.Query{Text: s.Query}
+	if values != nil {
+		query, err = server.Bind(r.ctx, query, func(take func(arrow.RecordBatch) error) error { return take(values) })
+	}
+	if err == nil {
+		err = server.Answer(r.ctx, query, sqlserver.ReadOnly, out)
 	}
 	if errors.Is(err, sqlserver.ErrReadOnly) {
 		return refusal(http.StatusForbidden, "SQL over HTTP only reads; send events to /v0/events")

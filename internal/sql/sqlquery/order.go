@@ -53,7 +53,7 @@ func (s *Statement) extremeKeys(table *arrow.Schema, p *Projection) ([]SortKey, 
 	return keys, nil
 }
 
-// KeyOrder reports whether rows that are in the order of a primary key, or in the opposite one, are also in that of some sort keys.
+// KeyOrder reports whether rows that are in the order of a primary key, or in the opposite one, are also in the order of some sort keys.
 // The fixed columns have one value in all those rows.
 func KeyOrder(keys []SortKey, primaryKey, fixed []string) (isDescending, ok bool) {
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key SortKey) bool { return slices.Contains(fixed, key.Column) })

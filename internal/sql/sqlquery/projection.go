@@ -107,7 +107,7 @@ func (s *Statement) resolve(p *Projection, item itemSyntax, table *arrow.Schema)
 	return fields, err
 }
 
-// columns returns those of a name or *. As in filters, an exact match wins, else the only one in any case.
+// columns returns the columns that a name or * stands for. As in filters, an exact match wins, else the only one in any case.
 func (s *Statement) columns(path []string, table *arrow.Schema) ([]arrow.Field, error) {
 	if s.Table == "" {
 		return nil, invalid("columns need FROM")

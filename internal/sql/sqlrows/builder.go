@@ -79,7 +79,7 @@ func newBuilder(columns []arrow.Field, zone *time.Location, newParser func(arrow
 	return b
 }
 
-// Schema returns that of the batches.
+// Schema returns the schema of the batches.
 func (b *Builder) Schema() *arrow.Schema { return b.schema }
 
 // Append takes a text in UTF-8 for each column, or nil for a null. It keeps none of them.

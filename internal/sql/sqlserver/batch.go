@@ -2,179 +2,104 @@ package sqlserver
 
 import (
 	"context"
-	"time"
+	"fmt"
+	"iter"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
-	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
-// Values passes on the parameters of a prepared statement, with a row for each execution. take does not keep them.
-type Values func(take func(arrow.RecordBatch) error) error
+// MaxBatchBytes bounds the answers to the executions of a batch, which are held until it has committed.
+const MaxBatchBytes = 64 << 20
 
-// PartialBatchError says that the first executions of a batch have made their changes, and that the next has failed.
-type PartialBatchError struct {
-	Done  int
-	Cause error
-}
+var errBatchAnswers = &pgtypes.Error{Code: "54000", Message: fmt.Sprintf("the answers to a batch take more than %d bytes; send fewer rows at once", MaxBatchBytes)}
 
-func (e *PartialBatchError) Error() string { return e.Cause.Error() }
-
-// ExecutePrepared is [Server.Execute] for each row of values, or once if that is nil. An INSERT stores the rows of all executions or
-// none. Another statement may fail with a [*PartialBatchError].
-func (s *Server) ExecutePrepared(ctx context.Context, prepared []byte, values Values) (rows int64, _ error) {
-	h, err := parseHandle(prepared)
-	switch {
-	case err != nil:
-		return 0, err
-	case values == nil:
-		return s.Execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters})
-	case sqlwrite.IsInsert(h.Query) && s.writes != nil:
-		return s.insertTogether(ctx, h, values)
-	}
-	done := 0
-	err = values(func(sets arrow.RecordBatch) error {
-		return s.executeEach(ctx, h, sets, nil, func(count int64) {
-			rows += count
-			done++
-		})
-	})
-	if err != nil && done > 0 {
-		return 0, &PartialBatchError{Done: done, Cause: err}
-	}
-	return rows, err
-}
-
-func (s *Server) executeEach(ctx context.Context, h handle, sets arrow.RecordBatch, batch *Batch, done func(rows int64)) error {
-	for row := range sets.NumRows() {
-		bound := Binder{handle: h}
-		if err := bound.keep(sets.NewSlice(row, row+1)); err != nil {
-			return err
+// RunBatch is [Server.Run] for several executions of one write, in their order. It makes the changes of all or of none, and returns
+// the outcome of each. It returns no outcomes, and no error, for an UPDATE or DELETE that needs a worker: its executions must
+// run one by one. It may go through executions several times.
+func (s *Server) RunBatch(ctx context.Context, st *sqlstatement.Statement, executions iter.Seq[Binding]) (written []Written, err error) {
+	inWorkers := func() (err error) {
+		if st.Change == "insert" {
+			written, err = s.insertInWorkers(ctx, executions)
 		}
-		result, err := s.execute(ctx, sqlpool.Statement{Query: h.Query, Parameters: bound.handle.Parameters}, batch, maxReturnedBytes)
-		if err != nil {
-			return err
-		}
-		done(result.Rows)
+		return err
 	}
-	return nil
-}
-
-// insertTogether keeps the values, since it needs them again after a conflict.
-func (s *Server) insertTogether(ctx context.Context, h handle, values Values) (rows int64, _ error) {
-	var all []arrow.RecordBatch
-	var size, executions int64
-	err := values(func(sets arrow.RecordBatch) error {
-		kept, bytes, err := arrowbatch.Clone(sets)
-		if err != nil {
-			return err
-		}
-		all = append(all, kept)
-		executions += kept.NumRows()
-		size += bytes
-		if size > sqlrows.MaxBytes {
-			return invalid("the parameters of a batch take more than %d bytes; send fewer rows at once, or ingest them", sqlrows.MaxBytes)
-		}
-		return nil
-	})
-	if err != nil {
-		return 0, err
-	}
-	runAll := func(ctx context.Context, batch *Batch) error {
-		rows = 0
-		for _, sets := range all {
-			if err := s.executeEach(ctx, h, sets, batch, func(count int64) { rows += count }); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	inWorkers := func() error {
-		if executions == 1 {
-			return runAll(ctx, nil)
-		}
-		return s.Together(ctx, runAll)
-	}
-	d := sqlwrite.Parse(h.Query, false)
-	var sets [][]pgtypes.Value
-	if d.ChangesRows() {
-		sets = asTexts(all, d.Parameters)
-	}
-	if len(sets) == 0 {
+	sets, first := s.constantsOfAll(st, executions)
+	if sets == nil {
 		err = inWorkers()
-		return rows, err
+		return written, err
 	}
-	counts, err := s.writes.RunBatch(ctx, d, s.NewSession(clientID(ctx)), sets)
-	for _, count := range counts {
-		rows += count
+	counts, err := s.writes.RunBatch(ctx, st.Direct, first.WriteSession(ctx), sets)
+	for _, rows := range counts {
+		written = append(written, Written{Command: st.Direct.Command, Rows: rows})
 	}
 	err = OrInWorker(err, inWorkers)
-	return rows, err
+	return written, err
 }
 
-// asTexts returns the values of each execution, or nil unless their types mean the same to DuckDB and to a statement that needs no worker.
-func asTexts(all []arrow.RecordBatch, parameters int) (sets [][]pgtypes.Value) {
-	const maxValues = 1 << 20
-	for _, batch := range all {
-		first := len(sets)
-		if int(batch.NumCols()) != parameters || (first+int(batch.NumRows()))*parameters > maxValues {
-			return nil
-		}
-		for range batch.NumRows() {
-			sets = append(sets, make([]pgtypes.Value, parameters))
-		}
-		for column, field := range batch.Schema().Fields() {
-			if !isPlainParameter(field) {
-				return nil
-			}
-			oid := pgtypes.Of(field).OID
-			encoder := pgtypes.NewEncoder(field, batch.Column(column), pgtypes.Format{Zone: time.UTC})
-			for row, set := range sets[first:] {
-				set[column] = pgtypes.Value{OID: oid, IsNull: encoder.IsNull(row)}
-				if set[column].IsNull {
-					continue
-				}
-				text, err := encoder.Append(nil, row)
-				if err != nil {
-					return nil
-				}
-				set[column].Text = string(text)
-			}
-		}
+// constantsOfAll returns the values of each execution, or nil if one needs a worker.
+func (s *Server) constantsOfAll(st *sqlstatement.Statement, executions iter.Seq[Binding]) (sets [][]pgtypes.Value, first Binding) {
+	if !st.Direct.ChangesRows() {
+		return nil, nil
 	}
-	return sets
-}
-
-func isPlainParameter(field arrow.Field) bool {
-	switch t := field.Type.(type) {
-	case *arrow.TimestampType:
-		return t.Unit != arrow.Nanosecond
-	case *arrow.NullType, *arrow.BooleanType, *arrow.Float64Type, *arrow.Decimal128Type, *arrow.StringType, *arrow.Date32Type:
-		return true
+	for b := range executions {
+		values, isDirect := s.constantsOf(st, b)
+		if !isDirect {
+			return nil, nil
+		}
+		if first == nil {
+			first = b
+		}
+		sets = append(sets, values)
 	}
-	return arrow.IsSignedInteger(field.Type.ID())
+	return sets, first
 }
 
-// Batch is one attempt at storing the rows of several executions together.
-type Batch struct {
+// batchAttempt is one attempt at storing the rows of several executions together.
+type batchAttempt struct {
 	attempt *sqlwrite.Attempt
 	lease   *sqlpool.Lease
 }
 
-// Together is [sqlwrite.Service.Together] for executions that run in workers.
-func (s *Server) Together(ctx context.Context, run func(context.Context, *Batch) error) error {
+func (s *Server) insertInWorkers(ctx context.Context, executions iter.Seq[Binding]) (written []Written, _ error) {
+	count := 0
+	for b := range executions { // a binding may ask a worker for its types, which it must not wait for under a lock
+		if _, err := b.ForWorker(ctx); err != nil {
+			return nil, err
+		}
+		count++
+	}
+	runAll := func(ctx context.Context, batch *batchAttempt) error {
+		written = nil
+		size := 0
+		for b := range executions {
+			outcome, err := s.writeInWorker(ctx, b, batch, maxReturnedBytes)
+			if err != nil {
+				return err
+			}
+			written = append(written, *outcome)
+			size += outcome.Returned.size()
+			if size > MaxBatchBytes {
+				return errBatchAnswers
+			}
+		}
+		return nil
+	}
+	if count < 2 || s.workers == nil {
+		err := runAll(ctx, nil)
+		return written, err
+	}
 	lease := s.workers.NewLease()
-	return s.writes.Together(ctx, lease, func(ctx context.Context, attempt *sqlwrite.Attempt) error {
-		return run(ctx, &Batch{attempt: attempt, lease: lease})
+	err := s.writes.Together(ctx, lease, func(ctx context.Context, attempt *sqlwrite.Attempt) error {
+		return runAll(ctx, &batchAttempt{attempt: attempt, lease: lease})
 	})
+	return written, err
 }
 
 // forWorker returns what the earlier executions have written.
-func (b *Batch) forWorker() (*sqlpool.Batch, error) {
+func (b *batchAttempt) forWorker() (*sqlpool.Batch, error) {
 	pending := b.attempt.PendingRows()
 	if pending == nil {
 		return &sqlpool.Batch{}, nil

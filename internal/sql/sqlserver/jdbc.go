@@ -76,8 +76,8 @@ func clientTypes(ctx context.Context, schema *arrow.Schema) *arrow.Schema {
 	return arrow.NewSchema(mapTypes(mapTypes(schema.Fields(), jdbcConversion(ctx)), withoutZone), nil)
 }
 
-// parameterTypes is [clientTypes] for parameters. The driver puts a number of milliseconds into a time of any unit.
-func parameterTypes(ctx context.Context, parameters []arrow.Field) *arrow.Schema {
+// ParameterTypes is [clientTypes] for parameters. The driver puts a number of milliseconds into a time of any unit.
+func ParameterTypes(ctx context.Context, parameters []arrow.Field) *arrow.Schema {
 	if isJDBC(ctx) {
 		parameters = mapTypes(parameters, inMilliseconds)
 	}
@@ -173,4 +173,9 @@ func announced(ctx context.Context, schema *arrow.Schema) *arrow.Schema {
 		return schema
 	}
 	return arrowcast.WithExtensions(schema)
+}
+
+// ClientSchema returns a table's columns as the client of ctx gets them from a selection.
+func ClientSchema(ctx context.Context, table *arrow.Schema) *arrow.Schema {
+	return announced(ctx, clientTypes(ctx, table))
 }

@@ -138,8 +138,8 @@ func (o *ordered) extremes(ctx context.Context, plan *tableservice.Plan) (_ arro
 }
 
 // withDuckDBNames asks a worker, if there is one, for the names of min and max. They depend on DuckDB's keywords. It returns nil after an error.
-func (o *ordered) withDuckDBNames(ctx context.Context, h handle, rows arrow.RecordBatch) arrow.RecordBatch {
-	described, err := o.server.describeInWorker(ctx, h)
+func (o *ordered) withDuckDBNames(ctx context.Context, q Query, rows arrow.RecordBatch) arrow.RecordBatch {
+	described, err := o.server.describeQuery(ctx, q)
 	if hasNoWorker(err) {
 		return rows
 	}

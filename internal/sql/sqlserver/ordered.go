@@ -36,7 +36,7 @@ const (
 	NullsFirst
 )
 
-// nullsWarning is that of _server/postgres/orders.py.
+// nullsWarning has the same words as the warning in _server/postgres/orders.py.
 const nullsWarning = "DESC without NULLS FIRST or NULLS LAST puts nulls last here, and first in PostgreSQL. " +
 	"For PostgreSQL's meaning, SET postgres_semantics = on"
 
@@ -59,7 +59,7 @@ func (s *Server) orderedOf(ctx context.Context, parsed *sqlquery.Statement) *ord
 	if parsed.Table == "" || (parsed.Limit != nil && *parsed.Limit == 0) {
 		return nil
 	}
-	st, beyond, err := s.check(ctx, parsed, handle{})
+	st, beyond, err := s.check(ctx, parsed, Query{})
 	if err != nil || beyond != nil {
 		return nil
 	}
@@ -135,7 +135,7 @@ func workerType(f arrow.Field) arrow.DataType {
 	return nil
 }
 
-// boundFilter returns [handle.Bound] for a row of parameters, or "" if they need a worker. o may be nil.
+// boundFilter returns [Query.Bound] for a row of parameters, or "" if they need a worker. o may be nil.
 func (o *ordered) boundFilter(values arrow.RecordBatch) string {
 	if o == nil {
 		return ""
@@ -147,20 +147,20 @@ func (o *ordered) boundFilter(values arrow.RecordBatch) string {
 	return where.String()
 }
 
-// resultFor is [ordered.result] with the parameters of a handle. o may be nil.
-func (o *ordered) resultFor(ctx context.Context, h handle) (arrow.RecordBatch, error) {
+// resultFor is [ordered.result] with the parameters of a query. o may be nil.
+func (o *ordered) resultFor(ctx context.Context, q Query) (arrow.RecordBatch, error) {
 	if o == nil {
 		return nil, nil
 	}
-	hasSurplusValues := len(o.statement.parameters) == 0 && h.Parameters != nil
-	if hasSurplusValues || o.statement.bind(h) != nil {
+	hasSurplusValues := len(o.statement.parameters) == 0 && q.Parameters != nil
+	if hasSurplusValues || o.statement.bind(q) != nil {
 		return nil, nil
 	}
 	rows, err := o.result(ctx, o.statement.where, NullsLast)
 	if rows == nil || !o.statement.HasUnnamedExtremes() {
 		return rows, err
 	}
-	return o.withDuckDBNames(ctx, h, rows), nil
+	return o.withDuckDBNames(ctx, q, rows), nil
 }
 
 // result returns nil if a worker must answer. where is the filter with the values of its parameters, or nil.
@@ -283,7 +283,7 @@ func mayMisorderNumbers(values arrow.Array) bool {
 // plan plans a read that has all rows of a statement or none.
 func (o *ordered) plan(ctx context.Context, selection flightrpc.Selection) (*tableservice.Plan, error) {
 	st, plans := o.statement, o.server.tables.Plans
-	selection, err := o.server.atWholeTransactions(ctx, st.Table, selection)
+	selection, err := o.server.atWholeTransactions(ctx, st, selection)
 	if err != nil {
 		return nil, err
 	}
@@ -333,12 +333,3 @@ func (c *collected) add(rows arrow.RecordBatch) {
 }
 
 func (c *collected) isLarge() bool { return c.rows > maxSortedRows || c.bytes > maxSortedBytes }
-
-// sendAsWorker sends a whole result in the caller's types.
-func sendAsWorker(ctx context.Context, rows arrow.RecordBatch, out Output) error {
-	converted := clientOutput{ctx: ctx, out: out}
-	if err := converted.Begin(rows.Schema()); err != nil || rows.NumRows() == 0 {
-		return err
-	}
-	return converted.Send(rows)
-}

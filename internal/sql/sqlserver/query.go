@@ -5,157 +5,131 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
-	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
+	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
-// Output receives the result of a query. Its errors end the query.
-type Output interface {
-	// Begin is called once, before the rows.
-	Begin(schema *arrow.Schema) error
-	Send(rows arrow.RecordBatch) error
+// Query is a statement in DuckDB's dialect. As JSON, it is the handle of a prepared statement of Flight SQL.
+type Query struct {
+	Text string `json:"query"`
+	// Bound is the WHERE clause with the values of its parameters, as [Server.Bind] sets it.
+	Bound string `json:"bound,omitempty"`
+	// Parameters has those values as an IPC stream, if the statement needs a worker with them.
+	Parameters []byte `json:"parameters,omitempty"`
 }
 
-// Query runs the statement of a ticket, given by the ticket's handle.
-func (s *Server) Query(ctx context.Context, ticket []byte, out Output) error {
-	h, err := parseHandle(ticket)
+// Answer reads a query, runs it for the session of ctx, and sends its result. It ends when ctx does, or with the first error of out.
+func (s *Server) Answer(ctx context.Context, q Query, access Access, out Output) error {
+	result, err := s.runQuery(ctx, q, access, maxReturnedBytes)
 	if err != nil {
 		return err
 	}
-	if h.Written != nil {
-		return h.Written.send(&clientOutput{ctx: ctx, out: out}, out)
-	}
-	if h.MayWrite {
-		ctx = WithWrites(ctx)
-	}
-	return s.run(ctx, h, out)
+	return result.Send(ctx, out)
 }
 
-// Run answers a statement for the session of ctx. It ends when ctx does, or with the first error of out. See [WithWrites].
-func (s *Server) Run(ctx context.Context, query string, out Output) error {
-	return s.run(ctx, handle{Query: query}, out)
+// ExecuteForTicket runs a write whose outcome must fit a ticket of Flight SQL. It refuses a query.
+func (s *Server) ExecuteForTicket(ctx context.Context, q Query) (*Written, error) {
+	result, err := s.runQuery(ctx, q, WriteOnly, maxTicketBytes)
+	return result.Written, err
 }
 
-func (s *Server) run(ctx context.Context, h handle, out Output) error {
-	if d := s.parseDirect(h.Query, h.Parameters); d != nil {
-		return s.runDirect(ctx, d, h.Query, out)
-	}
-	st, beyond, err := s.analyze(ctx, h)
+func (s *Server) runQuery(ctx context.Context, q Query, access Access, maxReturned int) (Result, error) {
+	st, err := sqlstatement.Parse(q.Text, sqlstatement.DuckDB)
 	if err != nil {
-		return err
+		return Result{}, err
+	}
+	return s.run(ctx, st, queryBinding{server: s, query: q}, access, maxReturned)
+}
+
+// queryBinding is the [Binding] of a [Query].
+type queryBinding struct {
+	server *Server
+	query  Query
+}
+
+func (b queryBinding) Constants() ([]pgtypes.Value, bool) { return nil, b.query.Parameters == nil }
+
+func (b queryBinding) WriteSession(ctx context.Context) sqlwrite.Session {
+	return b.server.NewSession(clientID(ctx))
+}
+
+func (b queryBinding) Select(ctx context.Context) (Result, error) {
+	s, q := b.server, b.query
+	st, beyond, err := s.analyze(ctx, q)
+	if err != nil {
+		return Result{}, err
+	}
+	if st != nil {
+		scan := func(ctx context.Context, out Output) error {
+			if err := st.bind(q); err != nil {
+				return err
+			}
+			return s.scan(st, st.where)(ctx, out)
+		}
+		return Result{Stream: scan, prefersWorker: beyond != nil}, nil
+	}
+	rows, err := beyond.ordered.resultFor(ctx, q)
+	if rows == nil {
+		return Result{}, err
+	}
+	return Result{Rows: rows, Schema: rows.Schema()}, err
+}
+
+func (b queryBinding) ForWorker(context.Context) (sqlpool.Statement, error) {
+	return b.query.forWorker(), classified(sqlquery.CheckText(b.query.Text))
+}
+
+func (q Query) forWorker() sqlpool.Statement {
+	return sqlpool.Statement{Query: q.Text, Parameters: q.Parameters}
+}
+
+// Describe returns the schemas of a query in the caller's types. toRun requires the values of its parameters.
+func (s *Server) Describe(ctx context.Context, q Query, toRun bool) (d sqlpool.Description, _ error) {
+	parsed, err := sqlstatement.Parse(q.Text, sqlstatement.DuckDB)
+	if err != nil {
+		return d, err
+	}
+	if _, isDirect := s.constantsOf(parsed, queryBinding{server: s, query: q}); isDirect {
+		return sqlpool.Description{Result: resultOfWrite(parsed.Direct.Command), Parameters: arrow.NewSchema(nil, nil)}, nil
+	}
+	st, beyond, err := s.analyze(ctx, q)
+	if err != nil {
+		return d, err
 	}
 	if beyond != nil {
-		rows, err := beyond.ordered.resultFor(ctx, h)
+		rows, err := beyond.ordered.resultFor(ctx, q) // only the rows tell whether a worker would warn
 		if err != nil {
-			return err
+			return d, err
 		}
 		if rows != nil {
-			return sendAsWorker(ctx, rows, out)
+			return sqlpool.Description{Result: clientTypes(ctx, rows.Schema()), Parameters: arrow.NewSchema(nil, nil)}, nil
 		}
-		err = s.runInWorker(ctx, h, out)
+		d, err := s.describeQuery(ctx, q)
 		if st == nil || !hasNoWorker(err) {
-			return beyond.refusal(err)
+			return d, beyond.refusal(err)
 		}
 	}
-	if err := st.bind(h); err != nil {
-		return err
+	if toRun {
+		err = st.bind(q)
 	}
-	var selection flightrpc.Selection
-	if st.where != nil {
-		selection.Filter = st.where.String()
-	}
-	if st.Table == "" || st.projection.Counts {
-		return s.sendRow(ctx, st, selection, out)
-	}
-	return s.sendRows(ctx, st, selection, out)
-}
-
-type newestRowsKey struct{}
-
-// WithNewestRows lets the selections of a context see a part of a capture's transaction, or of a view's round.
-func WithNewestRows(ctx context.Context) context.Context {
-	return context.WithValue(ctx, newestRowsKey{}, true)
-}
-
-// atWholeTransactions makes the selection of a captured table end at a commit of its source.
-func (s *Server) atWholeTransactions(ctx context.Context, table string, selection flightrpc.Selection) (flightrpc.Selection, error) {
-	if ctx.Value(newestRowsKey{}) != nil {
-		return selection, nil
-	}
-	captured, err := s.tables.Plans.CaptureOffsets(ctx, flightrpc.OnTables{Names: []string{table}})
-	selection.At = captured.Tables[protocol.FullName(table)]
-	return selection, err
-}
-
-// checkRead is [tableservice.Feeds.CheckRead] for the table of a statement.
-func (s *Server) checkRead(ctx context.Context, st *statement, filter string) error {
-	return s.tables.Feeds.CheckRead(ctx, st.Table, append([]string{}, st.projection.Columns...), filter)
-}
-
-func (s *Server) sendRow(ctx context.Context, st *statement, selection flightrpc.Selection, out Output) error {
-	count := int64(1)
-	if st.Table != "" {
-		if err := s.tables.Feeds.CheckBeforeRead(ctx, st.Table); err != nil {
-			return err
+	if toRun && err == nil && st.Table != "" {
+		where := ""
+		if st.where != nil {
+			where = st.where.String()
 		}
-		selection, err := s.atWholeTransactions(ctx, st.Table, selection)
-		if err != nil {
-			return err
-		}
-		counted, err := s.tables.Plans.Count(ctx, st.Table, selection)
-		if err != nil {
-			return err
-		}
-		count = counted.Rows
-		if err := s.checkRead(ctx, st, selection.Filter); err != nil {
-			return err
-		}
+		err = s.checkRead(ctx, st, where)
 	}
-	if err := out.Begin(st.projection.Schema); err != nil || (st.Limit != nil && *st.Limit == 0) {
-		return err
-	}
-	return out.Send(st.projection.Row(count))
+	return sqlpool.Description{Result: announced(ctx, st.projection.Schema), Parameters: arrow.NewSchema(st.parameters, nil)}, err
 }
 
-func (s *Server) sendRows(ctx context.Context, st *statement, selection flightrpc.Selection, out Output) error {
-	selection.Columns, selection.Limit = st.projection.Columns, st.Limit
-	if len(selection.Columns) == 0 { // constants, as in Spark's SELECT 1
-		selection.Columns = []string{st.table.Field(0).Name}
+// describeQuery asks a worker, and returns the result's columns in the caller's types.
+func (s *Server) describeQuery(ctx context.Context, q Query) (sqlpool.Description, error) {
+	d, err := s.describeStatement(ctx, q.forWorker())
+	if err == nil && CommandOf(d.Result) == "" {
+		d.Result = clientTypes(ctx, d.Result)
 	}
-	if err := s.tables.Feeds.CheckBeforeRead(ctx, st.Table); err != nil {
-		return err
-	}
-	selection, err := s.atWholeTransactions(ctx, st.Table, selection)
-	if err != nil {
-		return err
-	}
-	plan, err := s.planWhole(ctx, st.Table, selection)
-	if err != nil {
-		return err
-	}
-	if !plan.Table.Schema().Equal(st.table) {
-		return tableservice.Errorf(tableservice.Aborted, "the columns of %s have changed; run the query again", st.Table)
-	}
-	if err := s.checkRead(ctx, st, selection.Filter); err != nil {
-		return err
-	}
-	send, err := toClientTypes(ctx, plan.Schema, func(rows arrow.RecordBatch) error { return out.Send(st.projection.Apply(rows)) })
-	if err != nil {
-		return err
-	}
-	if err := out.Begin(announced(ctx, st.projection.Schema)); err != nil {
-		return err
-	}
-	return s.tables.Scans.Read(ctx, plan, func(rows arrow.RecordBatch, _ protocol.Batch) error { return send(rows) })
-}
-
-// planWhole plans a read that has all rows of a statement or none.
-func (s *Server) planWhole(ctx context.Context, table string, selection flightrpc.Selection) (*tableservice.Plan, error) {
-	plan, err := s.tables.Plans.Plan(ctx, table, selection)
-	if err != nil || tablecatalog.IsTopic(protocol.FullName(table)) {
-		return plan, err
-	}
-	return plan, s.tables.Plans.Pin(ctx, plan)
+	return d, err
 }

@@ -83,3 +83,14 @@ func (r *returnedRows) send(out Output) error {
 	}
 	return nil
 }
+
+// size returns the bytes of the rows. It may be called on nil.
+func (r *returnedRows) size() (bytes int) {
+	if r == nil {
+		return 0
+	}
+	for _, batch := range r.Batches {
+		bytes += len(batch[0]) + len(batch[1])
+	}
+	return bytes
+}

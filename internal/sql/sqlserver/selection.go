@@ -13,9 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
-	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -24,7 +22,7 @@ type Selection struct {
 	server    *Server
 	statement *statement
 	ordered   *ordered // nil without ORDER BY, min or max
-	// These mark their extension types, such as UUID.
+	// result and parameters mark their extension types, such as UUID.
 	result, parameters *arrow.Schema
 
 	// lookup is set if the parameters are the table's primary key. authorized has the rights that opening it took.
@@ -34,7 +32,7 @@ type Selection struct {
 
 // Select returns nil, and no error, for a statement that needs a worker.
 func (s *Server) Select(ctx context.Context, query string) (*Selection, error) {
-	st, beyond, err := s.analyze(ctx, handle{Query: query})
+	st, beyond, err := s.analyze(ctx, Query{Text: query})
 	var order *ordered
 	if beyond != nil && beyond.ordered != nil {
 		order = beyond.ordered
@@ -122,7 +120,7 @@ func (st *statement) comparesJSON(c filter.Comparison) bool {
 	return false
 }
 
-// keyWarnings returns those for the columns of a key that have another type in PostgreSQL.
+// keyWarnings returns the warnings for the columns of a key that have another type in PostgreSQL.
 func (s *Selection) keyWarnings(key arrow.RecordBatch) (warnings []string) {
 	for i, column := range key.Columns() {
 		if _, isText := s.statement.textTypes[key.ColumnName(i)]; isText {
@@ -189,43 +187,14 @@ func (st *statement) withValues(values arrow.RecordBatch) (_ *filter.Expr, ok bo
 	return bound, true
 }
 
-// Bind returns the function that sends the result for a row of [Selection.Parameters], or nil if those values need a worker.
-func (s *Selection) Bind(values arrow.RecordBatch) func(context.Context, Output) error {
-	st := s.statement
-	where, ok := st.withValues(values)
+// Bind returns the producer of the result for a row of [Selection.Parameters], or nil if those values need a worker.
+func (s *Selection) Bind(values arrow.RecordBatch) Producer {
+	where, ok := s.statement.withValues(values)
 	if !ok {
 		return nil
 	}
-	var selection flightrpc.Selection
-	if where != nil {
-		selection.Filter = where.String()
-	}
-	return func(ctx context.Context, out Output) error {
-		if st.projection.Counts {
-			return s.server.sendRow(ctx, st, selection, out)
-		}
-		return s.server.sendRows(ctx, st, selection, out)
-	}
+	return s.server.scan(s.statement, where)
 }
 
-// RunInWorker is [Server.Run] for a statement that only a worker may answer.
-func (s *Server) RunInWorker(ctx context.Context, st sqlpool.Statement, batch *Batch, out Output) error {
-	return s.explainNoWorker(ctx, st.Query, s.runStatement(ctx, st, batch, out, out))
-}
-
-// DescribeInWorker returns the schemas of a statement that only a worker may answer.
-func (s *Server) DescribeInWorker(ctx context.Context, st sqlpool.Statement) (sqlpool.Description, error) {
-	d, err := s.describeStatement(ctx, st)
-	return d, s.explainNoWorker(ctx, st.Query, err)
-}
-
-func (s *Server) explainNoWorker(ctx context.Context, query string, err error) error {
-	if !hasNoWorker(err) {
-		return err
-	}
-	_, beyond, _ := s.analyze(ctx, handle{Query: query}) // only for a better reason
-	if beyond == nil || beyond.reason == nil {
-		beyond = &needsWorker{reason: invalid(sqlquery.Supported)}
-	}
-	return beyond.refusal(err)
-}
+// ReadNewestRows says whether the selection may see a part of a capture's transaction, or of a view's round. By default it may not.
+func (s *Selection) ReadNewestRows(isAllowed bool) { s.statement.readsNewestRows = isAllowed }

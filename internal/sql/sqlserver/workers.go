@@ -11,6 +11,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
 // duckDBView matches the names of DuckDB's own views, which only a worker has.
@@ -53,14 +55,6 @@ func (n *needsWorker) refusal(err error) error {
 	return noWorkerError{invalid("%.400v. Other SQL needs a worker. %v", n.reason, err)}
 }
 
-func (s *Server) describeInWorker(ctx context.Context, h handle) (sqlpool.Description, error) {
-	d, err := s.describeStatement(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters})
-	if err == nil && CommandOf(d.Result) == "" {
-		d.Result = clientTypes(ctx, d.Result)
-	}
-	return d, err
-}
-
 // describeStatement asks a worker, and gives a write the schema of its count or of its RETURNING.
 func (s *Server) describeStatement(ctx context.Context, statement sqlpool.Statement) (sqlpool.Description, error) {
 	if s.workers == nil {
@@ -78,23 +72,34 @@ func (s *Server) describeStatement(ctx context.Context, statement sqlpool.Statem
 	return d, err
 }
 
-func (s *Server) runInWorker(ctx context.Context, h handle, out Output) error {
-	return s.runStatement(ctx, sqlpool.Statement{Query: h.Query, Parameters: h.Parameters}, nil, &clientOutput{ctx: ctx, out: out}, out)
-}
-
-// runStatement has a worker send the rows of a query to result, or the count of a write to count.
-func (s *Server) runStatement(ctx context.Context, statement sqlpool.Statement, batch *Batch, result, count Output) error {
-	if s.workers == nil {
-		return errWorkersOff
-	}
-	if ctx.Value(writesKey{}) == nil {
-		return s.workers.Run(ctx, statement, result)
-	}
-	done, err := s.runOrWrite(ctx, statement, batch, result, maxReturnedBytes)
-	if err != nil || done == nil {
+// OrInWorker returns err, unless that is a [*sqlwrite.DeclinedError] and inWorker finds a worker for the statement.
+func OrInWorker(err error, inWorker func() error) error {
+	declined, isDeclined := errors.AsType[*sqlwrite.DeclinedError](err)
+	if !isDeclined {
 		return err
 	}
-	return done.send(result, count)
+	if err := inWorker(); !hasNoWorker(err) {
+		return err
+	}
+	return declined.Reason
+}
+
+// DescribeInWorker returns the schemas of a statement that only a worker may answer.
+func (s *Server) DescribeInWorker(ctx context.Context, st sqlpool.Statement) (sqlpool.Description, error) {
+	d, err := s.describeStatement(ctx, st)
+	return d, s.explainNoWorker(ctx, st.Query, err)
+}
+
+// explainNoWorker adds to an error which says that there is no worker why the statement needs one.
+func (s *Server) explainNoWorker(ctx context.Context, query string, err error) error {
+	if !hasNoWorker(err) {
+		return err
+	}
+	_, beyond, _ := s.analyze(ctx, Query{Text: query}) // only for a better reason
+	if beyond == nil || beyond.reason == nil {
+		beyond = &needsWorker{reason: invalid(sqlquery.Supported)}
+	}
+	return beyond.refusal(err)
 }
 
 // clientOutput gives a worker's result the types of [clientTypes].

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -14,26 +15,14 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/security/quota"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
 // commandKey marks the schema of a write's result.
 const commandKey = "tidemark.command"
 
-// ErrReadOnly refuses a statement that writes, before it has stored anything, if its context is not from [WithWrites].
-var ErrReadOnly = sqlpool.ErrReadOnly
-
-type writesKey struct{}
-
-// WithWrites allows the statements of a context to write, with the rights of its session. The caller must not repeat one that
-// fails, since it may have stored rows.
-func WithWrites(ctx context.Context) context.Context {
-	return context.WithValue(ctx, writesKey{}, true)
-}
-
-// CommandOf returns a command such as INSERT for the schema of a write's result, and "" for that of a query. A write's
-// result is one row with the number of rows as an int64, and is sent once they are durable. With RETURNING it is that of a query.
+// CommandOf returns a command such as INSERT for the schema of a write's result, and "" for a query's. A write's
+// result is one row with the number of rows as an int64, and is sent once they are durable. With RETURNING it has that clause's rows instead.
 func CommandOf(result *arrow.Schema) string {
 	command, _ := result.Metadata().GetValue(commandKey)
 	return command
@@ -52,44 +41,13 @@ func CommandTag(command string, rows int64) string {
 	return command
 }
 
-// OpenWrite begins a statement whose rows the client has computed.
-func (s *Server) OpenWrite(ctx context.Context, r sqlwrite.Request, schema *arrow.Schema) (sqlwrite.Statement, error) {
-	if s.writes == nil {
-		return nil, ErrReadOnly
-	}
-	return s.writes.Open(ctx, r, schema)
+// NewSession returns the default settings for a statement that writes without a worker. clientID names the client in quotas.
+func (s *Server) NewSession(clientID string) sqlwrite.Session {
+	admit := func(ctx context.Context, rows arrow.RecordBatch) error { return s.admit(ctx, clientID, rows) }
+	return sqlwrite.Session{Zone: time.UTC, Admit: admit}
 }
 
-// Execute runs a statement that writes, with or without [WithWrites], and returns the number of its rows. It refuses a query.
-func (s *Server) Execute(ctx context.Context, statement sqlpool.Statement) (rows int64, _ error) {
-	done, err := s.execute(ctx, statement, nil, maxReturnedBytes)
-	return done.Rows, err
-}
-
-// execute refuses a statement whose RETURNING gives more than some bytes.
-func (s *Server) execute(ctx context.Context, statement sqlpool.Statement, batch *Batch, maxReturned int) (written, error) {
-	if d := s.parseDirect(statement.Query, statement.Parameters); d != nil {
-		rows, err := s.executeDirect(ctx, d, statement.Query)
-		return written{Command: d.Command, Rows: rows}, err
-	}
-	done, err := s.executeInWorker(ctx, statement, batch, maxReturned)
-	return done, (&needsWorker{reason: invalid(sqlquery.Supported)}).refusal(err)
-}
-
-func (s *Server) executeInWorker(ctx context.Context, statement sqlpool.Statement, batch *Batch, maxReturned int) (written, error) {
-	if err := sqlquery.CheckText(statement.Query); err != nil {
-		return written{}, classified(err)
-	}
-	if s.workers == nil {
-		return written{}, errWorkersOff
-	}
-	done, err := s.runOrWrite(ctx, statement, batch, noQuery{}, maxReturned)
-	if err != nil {
-		return written{}, err
-	}
-	return *done, nil
-}
-
+// noQuery is the output of a statement that must be a write.
 type noQuery struct{}
 
 var errNoWrite = invalid("the statement is a query, and was sent as an update")
@@ -98,7 +56,7 @@ func (noQuery) Begin(*arrow.Schema) error    { return errNoWrite }
 func (noQuery) Send(arrow.RecordBatch) error { return errNoWrite }
 
 // runOrWrite sends the result of a query to out and returns nil, or stores the rows of a write. batch may be nil.
-func (s *Server) runOrWrite(ctx context.Context, statement sqlpool.Statement, batch *Batch, out Output, maxReturned int) (done *written, err error) {
+func (s *Server) runOrWrite(ctx context.Context, statement sqlpool.Statement, batch *batchAttempt, out Output, maxReturned int) (done *Written, err error) {
 	run := func(ctx context.Context, attempt *sqlwrite.Attempt) error {
 		w := &workerOutput{server: s, ctx: ctx, attempt: attempt, query: out, maxReturned: maxReturned}
 		err := s.workers.RunOrWrite(ctx, statement, w, w.beginWrite)
@@ -108,7 +66,7 @@ func (s *Server) runOrWrite(ctx context.Context, statement sqlpool.Statement, ba
 		if w.write == nil {
 			return err
 		}
-		done = &written{Command: w.request.Command, Returned: w.returned}
+		done = &Written{Command: w.request.Command, Returned: w.returned}
 		done.Rows, err = w.write.Finish(err)
 		return err
 	}
@@ -208,8 +166,8 @@ func parseWrite(document []byte) (request workerWrite, _ error) {
 	return request, nil
 }
 
-// written is the outcome of a statement that has written.
-type written struct {
+// Written is the outcome of a statement that has written. As JSON, it is the ticket of a client of Flight SQL.
+type Written struct {
 	Command  string        `json:"command"`
 	Rows     int64         `json:"rows"`
 	Returned *returnedRows `json:"returned,omitempty"`
@@ -220,10 +178,10 @@ func resultOfWrite(command string) *arrow.Schema {
 	return arrow.NewSchema([]arrow.Field{{Name: "count", Type: arrow.PrimitiveTypes.Int64}}, &marks)
 }
 
-// send gives the rows of RETURNING to result, or else the count to out.
-func (w *written) send(result, out Output) error {
+// Send gives out the rows of RETURNING, in the types for the client of ctx, or else the count.
+func (w *Written) Send(ctx context.Context, out Output) error {
 	if w.Returned != nil {
-		return w.Returned.send(result)
+		return w.Returned.send(&clientOutput{ctx: ctx, out: out})
 	}
 	schema := resultOfWrite(w.Command)
 	if err := out.Begin(schema); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
@@ -33,7 +34,7 @@ type activityRow struct {
 	Query       string     `json:"query"`
 }
 
-// activity is what other sessions can see of one. It is safe for concurrent use.
+// activity is what other sessions can see of a session. It is safe for concurrent use.
 type activity struct {
 	mu         sync.Mutex
 	row        activityRow
@@ -55,10 +56,9 @@ func (a *activity) run(query string) {
 	a.row.Query = query
 }
 
-var idleStates = map[byte]string{'I': "idle", 'T': "idle in transaction", 'E': "idle in transaction (aborted)"}
+var idleStates = map[Status]string{Idle: "idle", InBlock: "idle in transaction", InFailedBlock: "idle in transaction (aborted)"}
 
-// idle takes the status of ReadyForQuery.
-func (a *activity) idle(status byte, application string) {
+func (a *activity) idle(status Status, application string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.row.Changed = time.Now()
@@ -77,13 +77,13 @@ func (a *activity) snapshot() activityRow {
 }
 
 // hasLoginOf reports whether two sessions are of the same user, or of the same token.
-func (c *session) hasLoginOf(other *session) bool {
+func (c *Session) hasLoginOf(other *Session) bool {
 	return c.identity != nil && other.identity != nil && c.identity.Actor() == other.identity.Actor()
 }
 
 // visibleActivity lists the sessions that this one may cancel. Statements can have secrets, so Describe is not enough to see them.
-func (c *session) visibleActivity() []activityRow {
-	sessions := c.server.o.Sessions
+func (c *Session) visibleActivity() []activityRow {
+	sessions := c.sessions
 	sessions.mu.Lock()
 	all := slices.Collect(maps.Values(sessions.byID))
 	sessions.mu.Unlock()
@@ -92,7 +92,7 @@ func (c *session) visibleActivity() []activityRow {
 	for _, other := range all {
 		if seesAll || c.hasLoginOf(other) {
 			row := other.activity.snapshot()
-			row.ID = other.key.ProcessID
+			row.ID = other.id
 			rows = append(rows, row)
 		}
 	}
@@ -114,27 +114,27 @@ type cancellation struct {
 func parseCancellation(t tokens) (_ *cancellation, err error) {
 	isCalled := false
 	for i := range t {
-		isCalled = isCalled || t[i:].begins(cancelFunction, "(")
+		isCalled = isCalled || t[i:].Begins(cancelFunction, "(")
 	}
 	if !isCalled {
 		return nil, nil
 	}
-	misplaced := errorf("0A000", "%s must be the only column of a query: SELECT %[1]s(pid) FROM pg_stat_activity WHERE ...", cancelFunction)
-	if !t.take("select", cancelFunction) && !t.take("select", "pg_catalog", ".", cancelFunction) {
+	misplaced := Errorf("0A000", "%s must be the only column of a query: SELECT %[1]s(pid) FROM pg_stat_activity WHERE ...", cancelFunction)
+	if !t.Take("select", cancelFunction) && !t.Take("select", "pg_catalog", ".", cancelFunction) {
 		return nil, misplaced
 	}
 	var parsed cancellation
-	if !t.begins("(") {
+	if !t.Begins("(") {
 		return nil, misplaced
 	}
 	if parsed.argument, err = parenthesized(&t); err != nil {
 		return nil, err
 	}
 	name := cancelFunction
-	if t.take("as") {
-		name = t.next().value()
+	if t.Take("as") {
+		name = t.Next().Value()
 	}
-	if len(t) > 0 && !t.begins("from") {
+	if len(t) > 0 && !t.Begins("from") {
 		return nil, misplaced
 	}
 	parsed.rest = t
@@ -142,36 +142,36 @@ func parseCancellation(t tokens) (_ *cancellation, err error) {
 	return &parsed, nil
 }
 
-// query returns the one that gives the ids of the sessions.
+// query returns a query that gives the ids of the sessions.
 func (q *cancellation) query() tokens {
-	return slices.Concat(keyword("SELECT"), tokens{{text: "(", gap: " "}}, q.argument, tokens{{text: ")"}, {text: "::"}}, keyword("INTEGER"), q.rest)
+	return slices.Concat(keyword("SELECT"), tokens{{Text: "(", Gap: " "}}, q.argument, tokens{{Text: ")"}, {Text: "::"}}, keyword("INTEGER"), q.rest)
 }
 
-// describeCancellation is [session.describeQuery] for such a query.
-func (c *session) describeCancellation(ctx context.Context, q *cancellation, st *statement) (_ *arrow.Schema, err error) {
-	if len(q.argument) == 1 && q.argument[0].kind == parameterToken {
-		n := q.argument[0].number()
+// describeCancellation is [Session.describeQuery] for such a query.
+func (c *Session) describeCancellation(ctx context.Context, q *cancellation, st *statement) (_ *arrow.Schema, err error) {
+	if len(q.argument) == 1 && q.argument[0].Kind == sqllex.Parameter {
+		n := q.argument[0].Number()
 		st.parameters[n] = cmp.Or(st.parameters[n], pgtype.Int4OID)
 	}
 	if st.hasUntypedParameters() {
-		_, err = c.describeQuery(ctx, &statement{tokens: q.query(), parameters: st.parameters})
+		_, err = c.describeQuery(ctx, st.inner(q.query()))
 	}
 	return q.result, err
 }
 
 // sessionIDs needs no worker for a constant, since all may be busy with the statements that are to end. A null is nil.
-func (c *session) sessionIDs(r *rows, q *cancellation, st *statement, values []pgtypes.Value) (ids []*int32, _ error) {
+func (c *Session) sessionIDs(r *rows, q *cancellation, st *statement, values []pgtypes.Value) (ids []*int32, _ error) {
 	if len(q.argument) == 1 && len(q.rest) == 0 {
-		text := q.argument[0].text
-		if q.argument[0].kind == parameterToken {
-			text = values[q.argument[0].number()].Text
+		text := q.argument[0].Text
+		if q.argument[0].Kind == sqllex.Parameter {
+			text = values[q.argument[0].Number()].Text
 		}
 		if id, err := strconv.ParseInt(text, 10, 32); err == nil {
 			return []*int32{new(int32(id))}, nil
 		}
 	}
 	const maxIDs = 1 << 16
-	err := c.answer(r, &statement{tokens: q.query(), parameters: st.parameters}, values)
+	err := c.answer(r, st.inner(q.query()), values)
 	for err == nil {
 		var batch arrow.RecordBatch
 		var from, to int
@@ -181,7 +181,7 @@ func (c *session) sessionIDs(r *rows, q *cancellation, st *statement, values []p
 		}
 		column, ok := batch.Column(0).(*array.Int32)
 		if !ok || len(ids) >= maxIDs {
-			return nil, errorf("54000", "%s takes at most %d integers", cancelFunction, maxIDs)
+			return nil, Errorf("54000", "%s takes at most %d integers", cancelFunction, maxIDs)
 		}
 		for row := from; row < to; row++ {
 			var id *int32
@@ -195,7 +195,7 @@ func (c *session) sessionIDs(r *rows, q *cancellation, st *statement, values []p
 }
 
 // cancelOthers answers such a query.
-func (c *session) cancelOthers(r *rows, q *cancellation, st *statement, values []pgtypes.Value) error {
+func (c *Session) cancelOthers(r *rows, q *cancellation, st *statement, values []pgtypes.Value) error {
 	ids, err := c.sessionIDs(r, q, st, values)
 	if err != nil {
 		return err
@@ -206,7 +206,7 @@ func (c *session) cancelOthers(r *rows, q *cancellation, st *statement, values [
 			found.AppendNull()
 			continue
 		}
-		other := c.server.o.Sessions.find(uint32(*id))
+		other := c.sessions.find(uint32(*id))
 		found.Append(other != nil)
 		if other == nil {
 			c.warn("01000", fmt.Sprintf("this node has no session with the pid %d", *id))
@@ -214,7 +214,7 @@ func (c *session) cancelOthers(r *rows, q *cancellation, st *statement, values [
 		}
 		if !c.hasLoginOf(other) {
 			if err := c.identity.Authorize(auth.Alter, auth.Cluster()); err != nil {
-				return errorf("42501", "cannot cancel a statement of another user: %v", err)
+				return Errorf("42501", "cannot cancel a statement of another user: %v", err)
 			}
 		}
 		other.cancel()

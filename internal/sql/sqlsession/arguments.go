@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 )
 
 // maxArgumentDepth bounds the parentheses and casts around an argument.
@@ -46,38 +47,38 @@ func (a argument) fits(oid uint32, declared []uint32) bool {
 // plainQuery is a query in the syntax of the server's own selections.
 type plainQuery struct {
 	tokens tokens
-	// arguments has one for each ?. counts are the parameters of LIMIT and OFFSET, whose values are in the tokens.
+	// arguments has the value of each ?. counts are the parameters of LIMIT and OFFSET, whose values are in the tokens.
 	arguments, counts []argument
 }
 
 // plainQueryOf takes no values for a query that is only described.
 func plainQueryOf(t tokens, values []pgtypes.Value) (q plainQuery) {
 	for len(t) > 0 {
-		before, gap := q.tokens.at(len(q.tokens)-1), t[0].gap
-		if rest := t; rest.take("in", "(", "select", "unnest", "(") {
-			if a, ok := rest.takeArgument(0); ok && rest.take(")", ")") {
-				q.tokens = append(q.tokens, token{text: " = any(?)"})
+		before, gap := q.tokens.At(len(q.tokens)-1), t[0].Gap
+		if rest := t; rest.Take("in", "(", "select", "unnest", "(") {
+			if a, ok := takeArgument(&rest, 0); ok && rest.Take(")", ")") {
+				q.tokens = append(q.tokens, token{Text: " = any(?)"})
 				q.arguments = append(q.arguments, a)
 				t = rest
 				continue
 			}
 		}
-		isCount := slices.ContainsFunc([]string{"limit", "offset", "first", "next"}, before.is)
-		isArray := before.is("(") && q.tokens.at(len(q.tokens)-2).is("any")
-		opensList := t[0].is("(") && before.kind != symbolToken && !isCount
+		isCount := slices.ContainsFunc([]string{"limit", "offset", "first", "next"}, before.Is)
+		isArray := before.Is("(") && q.tokens.At(len(q.tokens)-2).Is("any")
+		opensList := t[0].Is("(") && before.Kind != sqllex.Symbol && !isCount
 		rest := t
-		a, ok := rest.takeArgument(0)
-		last := t.at(len(t) - len(rest) - 1)
-		isPlainConstant := last.kind == numberToken || (last.kind == stringToken && !isArray)
+		a, ok := takeArgument(&rest, 0)
+		last := t.At(len(t) - len(rest) - 1)
+		isPlainConstant := last.Kind == sqllex.Number || (last.Kind == sqllex.String && !isArray)
 		switch {
 		case !ok || opensList || isPlainConstant:
-			q.tokens = append(q.tokens, t.next())
+			q.tokens = append(q.tokens, t.Next())
 			continue
 		case isCount:
 			q.tokens = append(q.tokens, countToken(a, values))
 			q.counts = append(q.counts, a)
 		default:
-			q.tokens = append(q.tokens, token{text: "?", gap: gap})
+			q.tokens = append(q.tokens, token{Text: "?", Gap: gap})
 			q.arguments = append(q.arguments, a)
 		}
 		t = rest
@@ -85,7 +86,7 @@ func plainQueryOf(t tokens, values []pgtypes.Value) (q plainQuery) {
 	return q
 }
 
-// countToken returns one that no selection has, unless the value is a whole number.
+// countToken returns the value of LIMIT or OFFSET. Unless that is a whole number, the token makes the selection invalid.
 func countToken(a argument, values []pgtypes.Value) token {
 	text := "1"
 	if !a.isParameter() || a.number < len(values) {
@@ -94,39 +95,39 @@ func countToken(a argument, values []pgtypes.Value) token {
 	if !isDigits(text) {
 		text = "?"
 	}
-	return token{kind: numberToken, text: text, gap: " "}
+	return token{Kind: sqllex.Number, Text: text, Gap: " "}
 }
 
 func isDigits(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
 
 // takeArgument reads an argument whose casts keep its value. After false, t has lost any number of tokens.
-func (t *tokens) takeArgument(depth int) (a argument, ok bool) {
-	switch first := t.at(0); {
+func takeArgument(t *tokens, depth int) (a argument, ok bool) {
+	switch first := t.At(0); {
 	case depth > maxArgumentDepth:
 		return a, false
-	case first.kind == parameterToken:
-		a.number = t.next().number()
+	case first.Kind == sqllex.Parameter:
+		a.number = t.Next().Number()
 		ok = true
-	case first.kind == stringToken:
-		a = argument{number: -1, constant: t.next().value()}
+	case first.Kind == sqllex.String:
+		a = argument{number: -1, constant: t.Next().Value()}
 		ok = true
-	case isDigits(first.text):
-		a = argument{number: -1, constant: t.next().text, cast: pgtype.Int8OID}
+	case isDigits(first.Text):
+		a = argument{number: -1, constant: t.Next().Text, cast: pgtype.Int8OID}
 		ok = true
-	case first.is("-") && isDigits(t.at(1).text):
-		t.next()
-		a = argument{number: -1, constant: "-" + t.next().text, cast: pgtype.Int8OID}
+	case first.Is("-") && isDigits(t.At(1).Text):
+		t.Next()
+		a = argument{number: -1, constant: "-" + t.Next().Text, cast: pgtype.Int8OID}
 		ok = true
-	case t.take("("):
-		a, ok = t.takeArgument(depth + 1)
-		ok = ok && t.take(")")
-	case t.take("cast", "("):
-		a, ok = t.takeArgument(depth + 1)
-		ok = ok && t.take("as") && a.takeType(t) && t.take(")")
-	case t.take("array", "["):
-		a, ok = t.takeArray(depth)
+	case t.Take("("):
+		a, ok = takeArgument(t, depth+1)
+		ok = ok && t.Take(")")
+	case t.Take("cast", "("):
+		a, ok = takeArgument(t, depth+1)
+		ok = ok && t.Take("as") && a.takeType(t) && t.Take(")")
+	case t.Take("array", "["):
+		a, ok = takeArray(t, depth)
 	}
-	for ok && t.take("::") {
+	for ok && t.Take("::") {
 		ok = a.takeType(t)
 	}
 	return a, ok
@@ -142,14 +143,14 @@ func (a *argument) takeType(t *tokens) bool {
 }
 
 // takeArray reads the constants and the closing bracket of ARRAY[...]. They must have one type.
-func (t *tokens) takeArray(depth int) (_ argument, ok bool) {
+func takeArray(t *tokens, depth int) (_ argument, ok bool) {
 	var elements []string
 	var cast uint32
-	for !t.take("]") {
-		if len(elements) > 0 && !t.take(",") {
+	for !t.Take("]") {
+		if len(elements) > 0 && !t.Take(",") {
 			return argument{}, false
 		}
-		element, ok := t.takeArgument(depth + 1)
+		element, ok := takeArgument(t, depth+1)
 		isArray := element.cast == pgtypes.ArrayOf(element.cast)
 		if !ok || element.isParameter() || isArray || (len(elements) > 0 && element.cast != cast) {
 			return argument{}, false

@@ -18,7 +18,7 @@ type sessionState struct {
 	Settings map[string]string `json:"settings"`
 	// Parameters are all of the type describedParameter, or all of the type boundParameter.
 	Parameters []any `json:"parameters"`
-	// Schemas are those of the search path that exist.
+	// Schemas has the schemas of the search path that exist.
 	Schemas []string `json:"schemas"`
 	// Written is a CREATE statement with its comments and indentation, which a view keeps.
 	Written string `json:"written,omitempty"`
@@ -26,7 +26,7 @@ type sessionState struct {
 	Catalog *catalog `json:"catalog,omitempty"`
 }
 
-// catalog has the parts of pg_catalog and information_schema that are not of tables. For those, a worker calls [CatalogTables].
+// catalog has the parts of pg_catalog and information_schema that are not of tables. For tables, a worker calls [CatalogTables].
 type catalog struct {
 	Types []pgtypes.Base `json:"types"`
 	// Activity is set if the statement names pg_stat_activity.
@@ -41,12 +41,12 @@ var catalogWords = []string{
 // readsCatalog reports whether a statement may name a table, type or function of the catalog.
 func readsCatalog(t tokens) bool {
 	for i, each := range t {
-		if !each.isName() {
+		if !each.IsName() {
 			continue
 		}
-		name := each.value()
-		isCall := t.at(i + 1).is("(")
-		isColumn := !isCall && !t.at(i+1).is(".") && (t.at(i-1).is("select") || t.at(i+1).is("from"))
+		name := each.Value()
+		isCall := t.At(i + 1).Is("(")
+		isColumn := !isCall && !t.At(i+1).Is(".") && (t.At(i-1).Is("select") || t.At(i+1).Is("from"))
 		if (strings.HasPrefix(name, "pg_") && !isColumn) || (isCall && strings.HasSuffix(name, "_privilege")) || slices.Contains(catalogWords, name) {
 			return true
 		}
@@ -57,28 +57,28 @@ func readsCatalog(t tokens) bool {
 // readsNoTable reports whether a query has only functions, subqueries and the catalog after FROM and JOIN. That decides no more than
 // which worker it may have, so a table after a comma goes unnoticed.
 func readsNoTable(t tokens) bool {
-	if !t.begins("select") && !t.begins("with") && !t.begins("values") {
+	if !t.Begins("select") && !t.Begins("with") && !t.Begins("values") {
 		return false
 	}
 	isDefined := map[string]bool{} // by WITH
 	var calls []string             // the word before each open parenthesis
 	for i, each := range t {
 		switch {
-		case each.is("("):
-			calls = append(calls, t.at(i-1).value())
-		case each.is(")") && len(calls) > 0:
+		case each.Is("("):
+			calls = append(calls, t.At(i-1).Value())
+		case each.Is(")") && len(calls) > 0:
 			calls = calls[:len(calls)-1]
-		case t[i+1:].begins("as", "("):
-			isDefined[each.value()] = true
-		case each.is("from") && len(calls) > 0 && slices.Contains([]string{"extract", "substring", "trim", "overlay"}, calls[len(calls)-1]):
-		case each.is("join"), each.is("from") && !t.at(i-1).is("distinct"):
+		case t[i+1:].Begins("as", "("):
+			isDefined[each.Value()] = true
+		case each.Is("from") && len(calls) > 0 && slices.Contains([]string{"extract", "substring", "trim", "overlay"}, calls[len(calls)-1]):
+		case each.Is("join"), each.Is("from") && !t.At(i-1).Is("distinct"):
 			source := t[i+1:]
-			for source.begins("(") || source.begins("lateral") {
-				source.next()
+			for source.Begins("(") || source.Begins("lateral") {
+				source.Next()
 			}
-			name := source.next().value()
+			name := source.Next().Value()
 			isCatalog := strings.HasPrefix(name, "pg_") || name == "information_schema"
-			if !isCatalog && !isDefined[name] && name != "select" && name != "with" && !source.begins("(") {
+			if !isCatalog && !isDefined[name] && name != "select" && name != "with" && !source.Begins("(") {
 				return false
 			}
 		}
@@ -87,22 +87,22 @@ func readsNoTable(t tokens) bool {
 }
 
 // request returns a statement for a worker.
-func (c *session) request(ctx context.Context, t tokens, parameters []any) (request sqlpool.Statement, err error) {
+func (c *Session) request(ctx context.Context, t tokens, parameters []any) (request sqlpool.Statement, err error) {
 	request.Query = t.String()
-	state := sessionState{User: c.user, ID: c.key.ProcessID, Settings: c.settings.values, Parameters: parameters}
+	state := sessionState{User: c.user, ID: c.id, Settings: c.settings.values, Parameters: parameters}
 	state.Schemas = c.existingSchemas(ctx)
-	if t.createsView() {
+	if createsView(t) {
 		if err := c.temporaryNames().checkView(t); err != nil {
 			return request, err
 		}
 		state.Schemas = slices.DeleteFunc(slices.Clone(state.Schemas), auth.IsTemporary)
 	}
-	if t.begins("create") {
-		state.Written = t.written()
+	if t.Begins("create") {
+		state.Written = t.Written()
 	}
 	if readsCatalog(t) {
 		state.Catalog = &catalog{Types: slices.Concat(pgtypes.Bases, pgtypes.CatalogBases)}
-		if slices.ContainsFunc(t, func(t token) bool { return t.isName() && t.value() == "pg_stat_activity" }) {
+		if slices.ContainsFunc(t, func(t token) bool { return t.IsName() && t.Value() == "pg_stat_activity" }) {
 			state.Catalog.Activity = c.visibleActivity()
 		}
 	}

@@ -39,7 +39,7 @@ type catalogTable struct {
 	// Query is set for a view.
 	Query       string `json:"query,omitempty"`
 	IsPlainView bool   `json:"is_plain_view,omitempty"`
-	// Privileges are those of the caller, by PostgreSQL's names.
+	// Privileges has the caller's rights on the table, by PostgreSQL's names.
 	Privileges []string `json:"privileges"`
 }
 

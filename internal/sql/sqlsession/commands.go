@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 )
 
 // commandVerbs begin the statements that the session answers itself, and that have no rows.
@@ -18,21 +18,21 @@ var commandVerbs = []string{
 }
 
 func (st *statement) hasRows() bool {
-	return st.returns || (len(st.tokens) > 0 && !st.writes() && !slices.Contains(commandVerbs, st.verb))
+	return st.Returns || (!st.IsEmpty() && !st.Writes && !slices.Contains(commandVerbs, st.Verb))
 }
 
 // command runs a statement without rows, and returns its tag.
-func (c *session) command(p *portal) (tag string, _ error) {
+func (c *Session) command(p *portal) (tag string, _ error) {
 	st := p.statement
-	if st.writes() {
+	if st.Writes {
 		return c.write(p)
 	}
-	t := st.tokens[1:]
-	tag = strings.ToUpper(st.verb)
-	switch st.verb {
+	t := st.Tokens[1:]
+	tag = strings.ToUpper(st.Verb)
+	switch st.Verb {
 	case "begin", "start":
-		if !t.take("transaction") {
-			t.take("work")
+		if !t.Take("transaction") {
+			t.Take("work")
 		}
 		return strings.Replace(tag, "START", "START TRANSACTION", 1), c.begin(t)
 	case "commit", "end":
@@ -45,7 +45,7 @@ func (c *session) command(p *portal) (tag string, _ error) {
 		return tag, c.leaveSavepoint(t, false)
 	case "set":
 		if len(p.values) > 0 {
-			return "", errorf("42601", "SET takes no parameters; use set_config")
+			return "", Errorf("42601", "SET takes no parameters; use set_config")
 		}
 		return tag, c.set(t)
 	case "reset":
@@ -53,7 +53,7 @@ func (c *session) command(p *portal) (tag string, _ error) {
 	case "unlisten": // no session listens
 		return tag, nil
 	case "discard":
-		return "DISCARD " + strings.TrimSuffix(strings.ToUpper(t.at(0).text), "ORARY"), c.discard(t)
+		return "DISCARD " + strings.TrimSuffix(strings.ToUpper(t.At(0).Text), "ORARY"), c.discard(t)
 	case "deallocate":
 		return c.deallocate(t)
 	case "declare":
@@ -65,21 +65,21 @@ func (c *session) command(p *portal) (tag string, _ error) {
 	case "copy":
 		return c.copyOut(t, p)
 	}
-	return "", errorf("0A000", "%s is not supported", tag)
+	return "", Errorf("0A000", "%s is not supported", tag)
 }
 
-func (c *session) discard(t tokens) error {
-	if t.take("plans") || t.take("sequences") { // a session keeps none of these
-		return t.end()
+func (c *Session) discard(t tokens) error {
+	if t.Take("plans") || t.Take("sequences") { // a session keeps neither
+		return t.End()
 	}
-	if len(t) == 1 && (t[0].is("temp") || t[0].is("temporary")) {
+	if len(t) == 1 && (t[0].Is("temp") || t[0].Is("temporary")) {
 		return c.dropTemporary()
 	}
-	if !t.take("all") || len(t) > 0 {
-		return t.unexpected()
+	if !t.Take("all") || len(t) > 0 {
+		return t.Unexpected()
 	}
 	if c.tx.kind != untilSync {
-		return errorf("25001", "DISCARD ALL cannot run inside a transaction block")
+		return Errorf("25001", "DISCARD ALL cannot run inside a transaction block")
 	}
 	if err := c.dropTemporary(); err != nil {
 		return err
@@ -92,25 +92,25 @@ func (c *session) discard(t tokens) error {
 	return nil
 }
 
-func (c *session) closeNamedStatements() {
+func (c *Session) closeNamedStatements() {
 	for name := range c.statements {
 		if name != "" {
-			c.closeStatement(name)
+			c.CloseStatement(name)
 		}
 	}
 }
 
-func (c *session) deallocate(t tokens) (tag string, _ error) {
-	t.take("prepare")
+func (c *Session) deallocate(t tokens) (tag string, _ error) {
+	t.Take("prepare")
 	if len(t) != 1 {
-		return "", t.unexpected()
+		return "", t.Unexpected()
 	}
-	if t[0].is("all") {
+	if t[0].Is("all") {
 		c.closeNamedStatements()
 		return "DEALLOCATE ALL", nil
 	}
-	_, err := c.statement(t[0].value())
-	c.closeStatement(t[0].value())
+	_, err := c.statement(t[0].Value())
+	c.CloseStatement(t[0].Value())
 	return "DEALLOCATE", err
 }
 
@@ -122,46 +122,46 @@ type declaration struct {
 	query   tokens
 }
 
-var errBackward = errorf("0A000", "a cursor can only move forward")
+var errBackward = Errorf("0A000", "a cursor can only move forward")
 
 func parseDeclaration(t tokens) (d declaration, _ error) {
-	if !t.at(0).isName() {
-		return d, t.unexpected()
+	if !t.At(0).IsName() {
+		return d, t.Unexpected()
 	}
-	d.name = t.next().value()
-	for !t.take("for") {
+	d.name = t.Next().Value()
+	for !t.Take("for") {
 		switch {
-		case t.take("binary"):
-			d.formats = []int16{pgproto3.BinaryFormat}
-		case t.take("with", "hold"):
+		case t.Take("binary"):
+			d.formats = []int16{binaryFormat}
+		case t.Take("with", "hold"):
 			d.isHeld = true
-		case t.take("scroll"):
+		case t.Take("scroll"):
 			return d, errBackward
-		case t.take("cursor"), t.take("no", "scroll"), t.take("without", "hold"), t.take("insensitive"), t.take("asensitive"):
+		case t.Take("cursor"), t.Take("no", "scroll"), t.Take("without", "hold"), t.Take("insensitive"), t.Take("asensitive"):
 		default:
-			return d, t.unexpected()
+			return d, t.Unexpected()
 		}
 	}
 	d.query = t
 	return d, nil
 }
 
-// innerQuery returns the query of DECLARE or COPY, which shares the parameters of that statement.
+// innerQuery returns the query of DECLARE or COPY.
 func innerQuery(t tokens, outer *statement) (*statement, error) {
-	st := &statement{tokens: t, verb: t.at(0).value(), parameters: outer.parameters}
-	if !st.hasRows() || st.verb == "fetch" {
-		return nil, errorf("42601", "expected a query in %s", strings.ToUpper(outer.verb))
+	st := outer.inner(t)
+	if !st.hasRows() || st.Verb == "fetch" {
+		return nil, Errorf("42601", "expected a query in %s", strings.ToUpper(outer.Verb))
 	}
 	return st, nil
 }
 
-func (c *session) declare(t tokens, p *portal) error {
+func (c *Session) declare(t tokens, p *portal) error {
 	d, err := parseDeclaration(t)
 	if err != nil {
 		return err
 	}
 	if c.tx.kind == untilSync && !d.isHeld {
-		return errorf("25P01", "DECLARE CURSOR can only be used in transaction blocks")
+		return Errorf("25P01", "DECLARE CURSOR can only be used in transaction blocks")
 	}
 	st, err := innerQuery(d.query, p.statement)
 	if err != nil {
@@ -177,38 +177,38 @@ func (c *session) declare(t tokens, p *portal) error {
 		_, err = c.sendRows(cursor.rows, 0, nil, nil) // which reads ahead
 	}
 	if err != nil {
-		c.closePortal(d.name)
+		c.ClosePortal(d.name)
 	}
 	return err
 }
 
 // parseFetch reads FETCH or MOVE after its first word, and returns the cursor with its query begun.
-func (c *session) parseFetch(t tokens) (cursor *portal, count int64, err error) {
+func (c *Session) parseFetch(t tokens) (cursor *portal, count int64, err error) {
 	count = 1
-	if !t.take("forward") {
-		t.take("next")
+	if !t.Take("forward") {
+		t.Take("next")
 	}
-	if t.take("all") {
+	if t.Take("all") {
 		count = math.MaxInt64
-	} else if t.at(0).kind == numberToken {
-		count, err = strconv.ParseInt(t.next().text, 10, 64)
+	} else if t.At(0).Kind == sqllex.Number {
+		count, err = strconv.ParseInt(t.Next().Text, 10, 64)
 	}
-	if !t.take("from") {
-		t.take("in")
+	if !t.Take("from") {
+		t.Take("in")
 	}
 	if err != nil || len(t) != 1 || count == 0 {
 		return nil, 0, errBackward
 	}
-	if cursor, err = c.portal(t[0].value()); err != nil {
+	if cursor, err = c.portal(t[0].Value()); err != nil {
 		return nil, 0, err
 	}
-	if !cursor.statement.hasRows() || cursor.statement.verb == "fetch" {
-		return nil, 0, errorf("55000", "cursor %.100q has no query", t[0].value())
+	if !cursor.statement.hasRows() || cursor.statement.Verb == "fetch" {
+		return nil, 0, Errorf("55000", "cursor %.100q has no query", t[0].Value())
 	}
 	return cursor, count, c.open(cursor)
 }
 
-func (c *session) move(t tokens) (tag string, _ error) {
+func (c *Session) move(t tokens) (tag string, _ error) {
 	cursor, count, err := c.parseFetch(t)
 	if err != nil {
 		return "", err
@@ -217,15 +217,15 @@ func (c *session) move(t tokens) (tag string, _ error) {
 	return "MOVE " + strconv.FormatInt(moved, 10), err
 }
 
-func (c *session) closeCursor(t tokens) (tag string, _ error) {
+func (c *Session) closeCursor(t tokens) (tag string, _ error) {
 	if len(t) != 1 {
-		return "", t.unexpected()
+		return "", t.Unexpected()
 	}
-	if t[0].is("all") {
+	if t[0].Is("all") {
 		c.closePortals(func(*portal) bool { return true })
 		return "CLOSE CURSOR ALL", nil
 	}
-	_, err := c.portal(t[0].value())
-	c.closePortal(t[0].value())
+	_, err := c.portal(t[0].Value())
+	c.ClosePortal(t[0].Value())
 	return "CLOSE CURSOR", err
 }

@@ -2,14 +2,11 @@ package sqlsession
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"regexp"
 	"strings"
-
-	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -17,44 +14,34 @@ import (
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 )
 
-// sqlError is an error with its SQLSTATE.
-type sqlError struct {
-	code    string
-	message string
-	routine string // of PostgreSQL, by which drivers recognize an error
+// Error is an error with its SQLSTATE.
+type Error struct {
+	Code    string
+	Message string
+	// Routine is PostgreSQL's function that raises it, by which drivers recognize some errors.
+	Routine string
 	// hasOutcome is set if the message says which of the transaction's writes stay.
 	hasOutcome bool
+	cause      error // may be nil
 }
 
-func (e *sqlError) Error() string { return e.message }
+func (e *Error) Error() string { return e.Message }
 
-func errorf(code, format string, args ...any) error {
-	return &sqlError{code: code, message: fmt.Sprintf(format, args...)}
+// Unwrap returns the error that a cancellation has caused, or nil.
+func (e *Error) Unwrap() error { return e.cause }
+
+// Errorf returns an [*Error].
+func Errorf(code, format string, args ...any) error {
+	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
 var (
-	errShutdown   = errorf("57P01", "terminating connection because the server is shutting down, or is rejoining its cluster")
-	errCanceled   = errorf("57014", "canceling statement due to user request")
-	errTimeout    = errorf("57014", "canceling statement due to statement timeout")
-	errAborted    = errorf("25P02", "current transaction is aborted, commands ignored until end of transaction block")
-	errObjectType = errorf("08P01", "Describe and Close take S for a statement or P for a portal")
+	errCanceled = Errorf("57014", "canceling statement due to user request")
+	errTimeout  = Errorf("57014", "canceling statement due to statement timeout")
+	errAborted  = Errorf("25P02", "current transaction is aborted, commands ignored until end of transaction block")
 	// Drivers prepare the statement again after this one.
-	errResultChanged = &sqlError{code: "0A000", message: "cached plan must not change result type", routine: "RevalidateCachedQuery"}
+	errResultChanged = &Error{Code: "0A000", Message: "cached plan must not change result type", Routine: "RevalidateCachedQuery"}
 )
-
-// receiveError returns a sqlError for a message that is wrong, and a failure of the connection as it is.
-func receiveError(err error) error {
-	if _, ok := errors.AsType[*sqlError](err); ok {
-		return err
-	}
-	if large, ok := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); ok {
-		return errorf("54000", "a message has %d bytes, the limit is %d", large.ActualBodyLen, large.MaxExpectedBodyLen)
-	}
-	if _, ok := errors.AsType[net.Error](err); ok || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return err
-	}
-	return errorf("08P01", "%.200v", err)
-}
 
 var codesOfKinds = map[tableservice.Kind]string{
 	tableservice.Internal: "XX000", tableservice.Invalid: "42000", tableservice.NotFound: "42P01", tableservice.Exists: "42P07",
@@ -88,61 +75,74 @@ var codesOfDuckDB = [][3]string{
 // largeInteger matches DuckDB's error for digits in quotes that overflow their type.
 var largeInteger = regexp.MustCompile(`convert string '\s*[+-]?\d+\s*' to U?INT`)
 
-func toSQLError(err error) *sqlError {
-	if e, ok := errors.AsType[*sqlError](err); ok {
+// ErrorOf finds the SQLSTATE of any error.
+func ErrorOf(err error) *Error {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e
 	}
 	if e, ok := errors.AsType[*pgtypes.Error](err); ok {
-		return &sqlError{code: e.Code, message: e.Message}
+		return &Error{Code: e.Code, Message: e.Message}
 	}
 	if errors.Is(err, auth.ErrSessionEnded) {
-		return &sqlError{code: "28000", message: err.Error()}
+		return &Error{Code: "28000", Message: err.Error()}
 	}
 	kind := tableservice.KindOf(err)
-	e := &sqlError{code: cmp.Or(sqlrows.SQLState(err), codesOfKinds[kind]), message: tableservice.Message(err)}
-	firstLine, _, _ := strings.Cut(e.message, "\n")
+	e := &Error{Code: cmp.Or(sqlrows.SQLState(err), codesOfKinds[kind]), Message: tableservice.Message(err)}
+	firstLine, _, _ := strings.Cut(e.Message, "\n")
 	for _, row := range codesOfDuckDB {
 		if kind == tableservice.Invalid && strings.HasPrefix(firstLine, row[0]) && strings.Contains(firstLine, row[1]) {
-			e.code = row[2]
+			e.Code = row[2]
 			break
 		}
 	}
-	if e.code == "22P02" && largeInteger.MatchString(firstLine) {
-		e.code = "22003"
+	if e.Code == "22P02" && largeInteger.MatchString(firstLine) {
+		e.Code = "22003"
 	}
 	return e
 }
 
 // withOutcome adds a sentence that says what was changed before an error.
-func withOutcome(e *sqlError, outcome string) *sqlError {
-	return &sqlError{code: e.code, message: strings.TrimRight(e.message, ". \n") + ". " + outcome, routine: e.routine}
+func withOutcome(e *Error, outcome string) *Error {
+	return &Error{Code: e.Code, Message: strings.TrimRight(e.Message, ". \n") + ". " + outcome, Routine: e.Routine}
 }
 
-func (c *session) sendError(severity string, e *sqlError) {
-	if c.tx.writes > 0 && !e.hasOutcome {
-		e = withOutcome(e, c.tx.keptWrites())
-		e.message = strings.Replace(e.message, ". No row was ", ". No row of this statement was ", 1)
-		e.routine = "" // or a driver would send the batch again
+// withCause gives the error of a call the code and the words of the cancellation or timeout that has ended it, if any has. The
+// rest of its message stays, since that says what was stored.
+func withCause(err, cause error) error {
+	ended, isEnded := errors.AsType[*Error](cause)
+	if !isEnded {
+		return err
 	}
-	c.server.o.Failed(e.code)
-	c.wire.send(&pgproto3.ErrorResponse{
-		Severity: severity, SeverityUnlocalized: severity, Code: e.code, Message: protocolText(e.message), Routine: e.routine,
-	})
+	message := ErrorOf(err).Message
+	switch {
+	case strings.Contains(message, ended.Message):
+	case strings.Contains(message, context.Canceled.Error()):
+		message = strings.Replace(message, context.Canceled.Error(), ended.Message, 1)
+	default:
+		message = ended.Message + ": " + message
+	}
+	return &Error{Code: ended.Code, Message: message, cause: err}
 }
 
-func (c *session) warn(code, message string) {
+// WithKeptWrites adds to an error which earlier writes of the transaction stay, if there are any.
+func (c *Session) WithKeptWrites(e *Error) *Error {
+	if c.tx.writes == 0 || e.hasOutcome {
+		return e
+	}
+	e = withOutcome(e, c.tx.keptWrites())
+	e.Message = strings.Replace(e.Message, ". No row was ", ". No row of this statement was ", 1)
+	e.Routine = "" // or a driver would send the batch again
+	return e
+}
+
+func (c *Session) warn(code, message string) {
 	if c.settings.values["client_min_messages"] != "error" {
-		c.wire.send(&pgproto3.NoticeResponse{Severity: "WARNING", SeverityUnlocalized: "WARNING", Code: code, Message: message})
+		c.client.Notice("WARNING", code, message)
 	}
 }
 
-func (c *session) notice(message string) {
+func (c *Session) notice(message string) {
 	if level := c.settings.values["client_min_messages"]; level != "error" && level != "warning" {
-		c.wire.send(&pgproto3.NoticeResponse{Severity: "NOTICE", SeverityUnlocalized: "NOTICE", Code: "00000", Message: protocolText(message)})
+		c.client.Notice("NOTICE", "00000", message)
 	}
-}
-
-// protocolText replaces what would end a string of the protocol, or make a driver fail to decode it.
-func protocolText(text string) string {
-	return strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", "\uFFFD"), "\uFFFD")
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -17,23 +18,23 @@ import (
 // the tables had when the last version was taken. That is their state at the first query, since a table that a later query adds
 // must not have changed since then. The first query alone is never refused.
 type readSet struct {
-	start *tableservice.Moment // of the first query
-	// versions has one for each table by its full name, or "" if it has none.
+	start *tableservice.Moment // when the first query began
+	// versions has the version of each table by its full name, or "" if the table has none.
 	versions map[string]string
 	queries  int
 }
 
-func (c *session) repeatsReads() bool {
+func (c *Session) repeatsReads() bool {
 	level := c.settings.values[transactionIsolation]
 	return level == "repeatable read" || level == "serializable"
 }
 
 // noteReads must run before a query reads its tables.
-func (c *session) noteReads(ctx context.Context, t tokens) error {
-	if !c.repeatsReads() || t.begins("show") {
+func (c *Session) noteReads(ctx context.Context, t tokens) error {
+	if !c.repeatsReads() || t.Begins("show") {
 		return nil
 	}
-	plans := c.server.o.Tables.Plans
+	plans := c.o.Tables.Plans
 	reads := &c.tx.reads
 	isFirst := reads.start == nil
 	if isFirst {
@@ -57,7 +58,7 @@ func (c *session) noteReads(ctx context.Context, t tokens) error {
 }
 
 // checkReads must run after a query has read some rows, and before the client may rely on them.
-func (c *session) checkReads(ctx context.Context) error {
+func (c *Session) checkReads(ctx context.Context) error {
 	if c.tx.reads.queries < 2 {
 		return nil
 	}
@@ -65,7 +66,7 @@ func (c *session) checkReads(ctx context.Context) error {
 }
 
 // checkReadsBeforeWrite also forgets them, since a write takes effect at once and changes the versions.
-func (c *session) checkReadsBeforeWrite() error {
+func (c *Session) checkReadsBeforeWrite() error {
 	if c.tx.reads.queries == 0 {
 		return nil
 	}
@@ -81,16 +82,16 @@ func (c *session) checkReadsBeforeWrite() error {
 const isolationAdvice = "run the transaction again, read with one query, or use READ COMMITTED"
 
 func changedError(table string) error {
-	return errorf("40001", "could not serialize access, since table %q has changed; %s", table, isolationAdvice)
+	return Errorf("40001", "could not serialize access, since table %q has changed; %s", table, isolationAdvice)
 }
 
-func (c *session) compareVersions(ctx context.Context) error {
+func (c *Session) compareVersions(ctx context.Context) error {
 	versions := c.tx.reads.versions
 	for _, name := range slices.Sorted(maps.Keys(versions)) {
 		if versions[name] == "" {
-			return errorf("40001", "could not serialize access, since a change of %q cannot be ruled out; %s", name, isolationAdvice)
+			return Errorf("40001", "could not serialize access, since a change of %q cannot be ruled out; %s", name, isolationAdvice)
 		}
-		if c.server.o.Tables.Plans.Version(ctx, name) != versions[name] {
+		if c.o.Tables.Plans.Version(ctx, name) != versions[name] {
 			return changedError(name)
 		}
 	}
@@ -98,31 +99,31 @@ func (c *session) compareVersions(ctx context.Context) error {
 }
 
 // tablesNamed returns the full names of the tables and topics that a query may read, also through plain views. It may return others.
-func (c *session) tablesNamed(ctx context.Context, t tokens) (tables []string) {
+func (c *Session) tablesNamed(ctx context.Context, t tokens) (tables []string) {
 	path := append(slices.Clone(c.existingSchemas(ctx)), protocol.DefaultDatabase)
 	schemasOf := map[string][]string{} // by a table's name in lower case
 	for i, each := range t {
-		before := t.at(i - 1)
-		name := strings.ToLower(each.value())
+		before := t.At(i - 1)
+		name := strings.ToLower(each.Value())
 		switch {
-		case (each.is("query") || each.is("query_table")) && t.at(i+1).is("("): // whose tables have no token
+		case (each.Is("query") || each.Is("query_table")) && t.At(i+1).Is("("): // whose tables have no token
 			tables = append(tables, name+"()")
-		case each.kind == symbolToken, t.at(i + 1).is("."):
-		case before.is(".") && t.at(i-2).is("main"):
+		case each.Kind == sqllex.Symbol, t.At(i + 1).Is("."):
+		case before.Is(".") && t.At(i-2).Is("main"):
 			schemasOf[name] = append(schemasOf[name], "main", protocol.DefaultDatabase)
-		case before.is("."):
-			schemasOf[name] = append(schemasOf[name], t.at(i-2).value())
-		case slices.ContainsFunc([]string{"from", "join", "table", "only", "pivot", "unpivot", "summarize", ",", "("}, before.is):
+		case before.Is("."):
+			schemasOf[name] = append(schemasOf[name], t.At(i-2).Value())
+		case slices.ContainsFunc([]string{"from", "join", "table", "only", "pivot", "unpivot", "summarize", ",", "("}, before.Is):
 			schemasOf[name] = append(schemasOf[name], path...)
 		}
-		if each.isName() && before.is(".") && t.at(i-2).value() == protocol.KafkaDatabase {
-			tables = append(tables, protocol.KafkaDatabase+"."+each.value())
+		if each.IsName() && before.Is(".") && t.At(i-2).Value() == protocol.KafkaDatabase {
+			tables = append(tables, protocol.KafkaDatabase+"."+each.Value())
 		}
 	}
-	if slices.Contains(path, protocol.KafkaDatabase) { // any name may be that of a topic
+	if slices.Contains(path, protocol.KafkaDatabase) { // any name may mean a topic
 		tables = append(tables, protocol.KafkaDatabase+".*")
 	}
-	catalog := c.server.o.Tables.Catalog
+	catalog := c.o.Tables.Catalog
 	pending := slices.DeleteFunc(catalog.Namesakes(ctx, slices.Collect(maps.Keys(schemasOf))...), func(full string) bool {
 		database, table := protocol.SplitName(full)
 		return !slices.ContainsFunc(schemasOf[strings.ToLower(table)], func(schema string) bool { return strings.EqualFold(schema, database) })

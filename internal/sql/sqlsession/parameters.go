@@ -7,17 +7,18 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 )
 
 // maxBoundBytes bounds a statement with the values of its parameters.
 const maxBoundBytes = 4 << 20
 
-var errTooLong = errorf("54000", "the statement has more than %d bytes with the values of its parameters", maxBoundBytes)
+var errTooLong = Errorf("54000", "the statement has more than %d bytes with the values of its parameters", maxBoundBytes)
 
 // castAt returns the type and the length of a cast that begins t, or zeros if there is none to a type of package pgtypes. One with a
 // precision does not count, since it changes a value.
 func castAt(t tokens) (oid uint32, length int) {
-	if !t.take("::") {
+	if !t.Take("::") {
 		return 0, 0
 	}
 	oid, length = typeAt(t)
@@ -30,21 +31,21 @@ func castAt(t tokens) (oid uint32, length int) {
 // typeAt is [castAt] for the name of the type.
 func typeAt(t tokens) (oid uint32, length int) {
 	rest := t
-	rest.take("pg_catalog", ".")
-	name := rest.next().value()
+	rest.Take("pg_catalog", ".")
+	name := rest.Next().Value()
 	for _, words := range [][]string{{"precision"}, {"varying"}, {"with", "time", "zone"}, {"without", "time", "zone"}} {
-		if rest.take(words...) {
+		if rest.Take(words...) {
 			name += " " + strings.Join(words, " ")
 		}
 	}
 	oid = pgtypes.Named(name)
-	if oid == 0 || oid == pgtype.QCharOID || rest.begins("(") {
+	if oid == 0 || oid == pgtype.QCharOID || rest.Begins("(") {
 		return 0, 0
 	}
-	if rest.take("[", "]") {
+	if rest.Take("[", "]") {
 		oid = pgtypes.ArrayOf(oid)
 	}
-	if rest.begins("[") {
+	if rest.Begins("[") {
 		return 0, 0
 	}
 	return oid, len(t) - len(rest)
@@ -62,7 +63,7 @@ type describedParameter struct {
 
 // boundParameter is what a worker is told of a parameter with its value.
 type boundParameter struct {
-	// Type is DuckDB's, or empty if the value takes that of its place.
+	// Type is DuckDB's, or empty if the value takes the type of its place in the statement.
 	Type       string  `json:"type"`
 	Text       *string `json:"text"` // nil for a null
 	IsInferred bool    `json:"is_inferred"`
@@ -84,14 +85,14 @@ func describedParameters(types []uint32) []any {
 func boundParameters(t tokens, types []uint32, values []pgtypes.Value) ([]any, error) {
 	size := 0
 	for _, each := range t {
-		size += len(each.text)
-		if each.kind != parameterToken {
+		size += len(each.Text)
+		if each.Kind != sqllex.Parameter {
 			continue
 		}
-		if each.number() >= len(values) {
-			return nil, errorf("42P02", "there is no parameter %.20s", each.text)
+		if each.Number() >= len(values) {
+			return nil, Errorf("42P02", "there is no parameter %.20s", each.Text)
 		}
-		size += len(values[each.number()].Text)
+		size += len(values[each.Number()].Text)
 	}
 	if size > maxBoundBytes {
 		return nil, errTooLong

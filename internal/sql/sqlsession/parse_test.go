@@ -8,13 +8,43 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
 )
 
-func TestOnlyAParameterOutsideOfQuotesAndCommentsCounts(t *testing.T) {
-	statements, err := split(`select '$2''', E'\'$2', $a$ $2 $a$, "$2", a$2 /* /* $2 */ ; */ -$1::int[] -- $2`)
+func parsePostgres(text string) (*sqlstatement.Statement, error) {
+	return sqlstatement.Parse(text, sqlstatement.Dialect{IsPostgres: true})
+}
+
+func TestParseTellsWhatAStatementDoesInBothDialects(t *testing.T) {
+	long := "insert into t values ('" + strings.Repeat("x", filter.MaxBytes) + "')"
+	for text, want := range map[string]struct {
+		change           string
+		isDirect, isLong bool
+	}{
+		"select 1": {}, "drop table t;": {isDirect: true}, "/* a */ delete from t where id = 1": {change: "delete", isDirect: true},
+		"with s as (select 1) insert into t select * from s": {change: "insert"}, long: {change: "insert", isDirect: true, isLong: true},
+	} {
+		for _, dialect := range []sqlstatement.Dialect{sqlstatement.DuckDB, {IsPostgres: true}} {
+			st, err := sqlstatement.Parse(text, dialect)
+			require.NoError(t, err)
+			require.Equal(t, []any{want.change, want.isDirect, want.isLong}, []any{st.Change, st.Direct != nil, st.IsLong}, "%.50s", text)
+		}
+	}
+	st, err := parsePostgres("; ; truncate t ; ;")
 	require.NoError(t, err)
-	st, err := newStatement(statements[0], nil)
+	require.NotNil(t, st.Direct)
+	for text, code := range map[string]string{"select 1; select 2": "42601", "select '": "42601", "select '\xff'": "22021", long + " returning *": "54000"} {
+		_, err := parsePostgres(text)
+		require.Equal(t, code, ErrorOf(err).Code, "%.50s", text)
+	}
+}
+
+func TestOnlyAParameterOutsideOfQuotesAndCommentsCounts(t *testing.T) {
+	parsed, err := parsePostgres(`select '$2''', E'\'$2', $a$ $2 $a$, "$2", a$2 /* /* $2 */ ; */ -$1::int[] -- $2`)
+	require.NoError(t, err)
+	st, err := newStatement(parsed, nil)
 	require.NoError(t, err)
 	require.Equal(t, []uint32{pgtype.Int4ArrayOID}, st.parameters)
 }
@@ -22,9 +52,9 @@ func TestOnlyAParameterOutsideOfQuotesAndCommentsCounts(t *testing.T) {
 func TestEachUseOfAParameterCountsForTheLengthOfAStatement(t *testing.T) {
 	values := []pgtypes.Value{{Text: strings.Repeat("x", maxBoundBytes/2)}}
 	for query, want := range map[string]error{"select $1": nil, "select $1, $1": errTooLong} {
-		statements, err := split(query)
+		parsed, err := parsePostgres(query)
 		require.NoError(t, err)
-		_, err = boundParameters(statements[0], []uint32{0}, values)
+		_, err = boundParameters(parsed.Tokens, []uint32{0}, values)
 		require.Equal(t, want, err, query)
 	}
 }
@@ -36,9 +66,9 @@ func TestOnlyAQueryWithoutTablesMayHaveTheExtraWorker(t *testing.T) {
 		"select * from (select 1 from information_schema.tables) t":                      true,
 		"select 1 from t": false, "select (select 1 from pg_class join t on true)": false, "create table t as select 1": false,
 	} {
-		statements, err := split(query)
+		parsed, err := parsePostgres(query)
 		require.NoError(t, err)
-		require.Equal(t, want, readsNoTable(statements[0]), query)
+		require.Equal(t, want, readsNoTable(parsed.Tokens), query)
 	}
 }
 
@@ -52,23 +82,29 @@ func FuzzStatements(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		statements, _ := split(text)
 		_, _ = parseSearchPath(text)
-		for _, each := range statements {
-			again, err := split(each.String())
+		for part, err := range sqlstatement.Split(text) {
+			if err != nil {
+				return
+			}
+			parsed, err := parsePostgres(part)
+			if err != nil || len(parsed.Tokens) == 0 {
+				continue
+			}
+			each := parsed.Tokens
+			again, _, err := sqlstatement.Tokenize(each.String())
 			require.NoError(t, err)
-			require.Len(t, again, 1)
-			require.Len(t, again[0], len(each))
+			require.Len(t, again, len(each))
 			_, _ = parseDeclaration(each[1:])
-			if each.isCopyFrom() {
+			if each.IsCopyFrom() {
 				_, _ = parseCopyFrom(each[1:])
 			}
 			_, _ = parseCancellation(each)
 			readsNoTable(each)
 			if _, options, err := parseCopy(each[1:]); err == nil {
-				_, _ = parseCopyFormat(options)
+				_, _ = parseCopyOptions(options)
 			}
-			if st, err := newStatement(each, nil); err == nil {
+			if st, err := newStatement(parsed, nil); err == nil {
 				_, _ = boundParameters(each, st.parameters, nil)
 			}
 		}

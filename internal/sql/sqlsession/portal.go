@@ -3,13 +3,11 @@ package sqlsession
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"math"
 	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
@@ -23,12 +21,12 @@ const maxPortals = 64
 type portal struct {
 	statement *statement
 	values    []pgtypes.Value
-	bytes     int     // of the values
-	formats   []int16 // of the result
+	bytes     int     // the size of the values
+	formats   []int16 // the formats of the result's columns
 	isHeld    bool    // it outlasts its transaction, if that commits
 	number    int64   // counts the portals of the session
 
-	// rows is nil until the query has begun. Those of FETCH belong to its cursor.
+	// rows is nil until the query has begun. The rows of FETCH belong to its cursor.
 	rows *rows
 	// remaining is how many rows it may still send.
 	remaining int64
@@ -36,23 +34,23 @@ type portal struct {
 	hasRun bool
 }
 
-func (c *session) portal(name string) (*portal, error) {
+func (c *Session) portal(name string) (*portal, error) {
 	p := c.portals[name]
 	if p == nil {
-		return nil, errorf("34000", "cursor %.100q does not exist", name)
+		return nil, Errorf("34000", "cursor %.100q does not exist", name)
 	}
 	return p, c.checkBlock(p.statement)
 }
 
-func (c *session) openPortal(name string, st *statement, values []pgtypes.Value, formats []int16) (*portal, error) {
+func (c *Session) openPortal(name string, st *statement, values []pgtypes.Value, formats []int16) (*portal, error) {
 	if name == "" {
-		c.closePortal("")
+		c.ClosePortal("")
 	}
 	if c.portals[name] != nil {
-		return nil, errorf("42P03", "cursor %.100q already exists", name)
+		return nil, Errorf("42P03", "cursor %.100q already exists", name)
 	}
 	if name != "" && len(c.portals) > maxPortals {
-		return nil, errorf("54000", "a session has at most %d open cursors", maxPortals)
+		return nil, Errorf("54000", "a session has at most %d open cursors", maxPortals)
 	}
 	if err := c.checkBlock(st); err != nil {
 		return nil, err
@@ -63,35 +61,36 @@ func (c *session) openPortal(name string, st *statement, values []pgtypes.Value,
 	return p, nil
 }
 
-func (c *session) closePortal(name string) {
-	if p := c.portals[name]; p != nil && p.rows != nil && p.statement.verb != "fetch" {
+// ClosePortal ends a portal, if it exists.
+func (c *Session) ClosePortal(name string) {
+	if p := c.portals[name]; p != nil && p.rows != nil && p.statement.Verb != "fetch" {
 		p.rows.close()
 	}
 	delete(c.portals, name)
 }
 
-func (c *session) closePortals(matches func(*portal) bool) {
+func (c *Session) closePortals(matches func(*portal) bool) {
 	for name, p := range c.portals {
 		if matches(p) {
-			c.closePortal(name)
+			c.ClosePortal(name)
 		}
 	}
 }
 
 // open begins the query of a portal, unless it has begun.
-func (c *session) open(p *portal) (err error) {
+func (c *Session) open(p *portal) (err error) {
 	switch {
 	case p.rows != nil:
-	case p.statement.verb == "fetch":
+	case p.statement.Verb == "fetch":
 		var cursor *portal
-		if cursor, p.remaining, err = c.parseFetch(p.statement.tokens[1:]); err != nil {
+		if cursor, p.remaining, err = c.parseFetch(p.statement.Tokens[1:]); err != nil {
 			return err
 		}
 		p.rows = cursor.rows
 		if len(p.formats) == 0 {
 			p.formats = cursor.formats
 		}
-	case p.statement.returns:
+	case p.statement.Returns:
 		p.rows, err = c.writeReturning(p)
 	default:
 		p.rows, err = c.startQuery(p.statement, p.values)
@@ -106,18 +105,44 @@ func (c *session) open(p *portal) (err error) {
 	case fits(p.formats, len(p.statement.announced)):
 		return errResultChanged
 	}
-	return errorf("08P01", "bind message has %d result formats, but the query has %d columns", len(p.formats), columns)
+	return Errorf("08P01", "bind message has %d result formats, but the query has %d columns", len(p.formats), columns)
+}
+
+// DescribePortal tells the client the columns of a portal. It begins a query, but no write.
+func (c *Session) DescribePortal(name string) error {
+	p, err := c.portal(name)
+	if err != nil {
+		return err
+	}
+	return c.describePortal(p, true)
+}
+
+// Execute runs a portal, and sends at most maxRows rows if that is positive. It defers a write that may be a part of a batch: its
+// answer then comes from [Session.RunBatch].
+func (c *Session) Execute(name string, maxRows int64) (isDeferred bool, _ error) {
+	p, err := c.portal(name)
+	if err != nil {
+		return false, err
+	}
+	if name != "" { // which may have been bound before the last Sync
+		c.activity.run(p.statement.text)
+	}
+	if !p.mayJoinBatch(maxRows) {
+		return false, c.execute(p, maxRows)
+	}
+	err = c.addToBatch(p)
+	return err == nil, err
 }
 
 // describePortal begins the query, whose result tells its columns. Only the extended protocol says that there are none.
-func (c *session) describePortal(p *portal, isExtended bool) error {
+func (c *Session) describePortal(p *portal, isExtended bool) error {
 	if !p.statement.hasRows() {
 		if isExtended {
-			c.wire.send(&pgproto3.NoData{})
+			c.client.DescribeRows(nil)
 		}
 		return nil
 	}
-	if p.statement.returns && isExtended && p.rows == nil { // only Execute may write
+	if p.statement.Returns && isExtended && p.rows == nil { // only Execute may write
 		schema, err := c.describe(p.statement)
 		if err == nil {
 			c.announce(p.statement, schema, p.formats)
@@ -132,20 +157,20 @@ func (c *session) describePortal(p *portal, isExtended bool) error {
 }
 
 // execute runs a portal, and sends at most maxRows rows if that is positive.
-func (c *session) execute(p *portal, maxRows int64) error {
+func (c *Session) execute(p *portal, maxRows int64) error {
 	st := p.statement
-	if len(st.tokens) == 0 {
-		c.wire.send(&pgproto3.EmptyQueryResponse{})
+	if st.IsEmpty() {
+		c.client.Complete("")
 		return nil
 	}
 	if !st.hasRows() {
 		if p.hasRun {
-			return errorf("55000", "the portal has run already")
+			return Errorf("55000", "the portal has run already")
 		}
 		p.hasRun = true
 		tag, err := c.command(p)
 		if err == nil {
-			c.wire.send(&pgproto3.CommandComplete{CommandTag: []byte(tag)})
+			c.client.Complete(tag)
 		}
 		return err
 	}
@@ -160,34 +185,34 @@ func (c *session) execute(p *portal, maxRows int64) error {
 	if maxRows > 0 {
 		limit = min(limit, maxRows)
 	}
-	sent, err := c.sendRows(p.rows, limit, formats, appendDataRow)
+	sent, err := c.sendRows(p.rows, limit, formats, c.client.SendRows)
 	if err != nil {
 		return err
 	}
 	p.remaining -= sent
 	if maxRows > 0 && sent == maxRows { // also after the last row, as in PostgreSQL
-		c.wire.send(&pgproto3.PortalSuspended{})
+		c.client.Suspend()
 		return nil
 	}
-	c.wire.send(&pgproto3.CommandComplete{CommandTag: queryTag(st, sent)})
+	c.client.Complete(queryTag(st, sent))
 	return nil
 }
 
-func queryTag(st *statement, rows int64) []byte {
-	if st.returns {
-		return []byte(sqlserver.CommandTag(strings.ToUpper(st.tokens.changeVerb()), rows))
+func queryTag(st *statement, rows int64) string {
+	if st.Returns {
+		return sqlserver.CommandTag(strings.ToUpper(st.Change), rows)
 	}
-	switch st.verb {
+	switch st.Verb {
 	case "show", "explain":
-		return []byte(strings.ToUpper(st.verb))
+		return strings.ToUpper(st.Verb)
 	case "fetch":
-		return strconv.AppendInt([]byte("FETCH "), rows, 10)
+		return "FETCH " + strconv.FormatInt(rows, 10)
 	}
-	return strconv.AppendInt([]byte("SELECT "), rows, 10)
+	return "SELECT " + strconv.FormatInt(rows, 10)
 }
 
 // columnFormats fails if the columns no longer have the names and types by which the client will decode them. Any value can be text.
-func (c *session) columnFormats(p *portal) ([]pgtypes.Format, error) {
+func (c *Session) columnFormats(p *portal) ([]pgtypes.Format, error) {
 	announced := p.statement.announced
 	formats := make([]pgtypes.Format, p.rows.schema.NumFields())
 	if announced != nil && len(announced) != len(formats) {
@@ -210,28 +235,9 @@ func (c *session) columnFormats(p *portal) ([]pgtypes.Format, error) {
 	return formats, nil
 }
 
-// rowWriter appends the message of one row.
-type rowWriter func(dst []byte, columns []pgtypes.Encoder, row int) ([]byte, error)
-
-func appendDataRow(dst []byte, columns []pgtypes.Encoder, row int) ([]byte, error) {
-	return appendSizedRow(append(dst, 'D'), columns, row)
-}
-
-// appendSizedRow appends the length and the body of a message that has the number of columns, and each value with its length.
-func appendSizedRow(dst []byte, columns []pgtypes.Encoder, row int) (_ []byte, err error) {
-	start := len(dst)
-	dst = binary.BigEndian.AppendUint16(append(dst, 0, 0, 0, 0), uint16(len(columns)))
-	for i := range columns {
-		if dst, err = columns[i].AppendSized(dst, row); err != nil {
-			return dst, err
-		}
-	}
-	binary.BigEndian.PutUint32(dst[start:], uint32(len(dst)-start))
-	return dst, nil
-}
-
-// sendRows sends at most limit rows. It skips them if write is nil. After an error the result is closed.
-func (c *session) sendRows(r *rows, limit int64, formats []pgtypes.Format, write rowWriter) (sent int64, _ error) {
+// sendRows sends at most limit rows. It skips them if sink is nil. After an error the result is closed.
+func (c *Session) sendRows(r *rows, limit int64, formats []pgtypes.Format, sink RowSink) (sent int64, _ error) {
+	admit := func(bytes int) error { return c.admit(r.call.ctx, bytes) }
 	step := func() error {
 		for sent < limit {
 			batch, from, to, err := r.take(limit - sent)
@@ -242,10 +248,14 @@ func (c *session) sendRows(r *rows, limit int64, formats []pgtypes.Format, write
 				break
 			}
 			sent += int64(to - from)
-			if write == nil {
+			if sink == nil {
 				continue
 			}
-			if err := c.sendBatch(r, batch, from, to, formats, write); err != nil {
+			columns := make([]pgtypes.Encoder, len(formats))
+			for i := range columns {
+				columns[i] = pgtypes.NewEncoder(r.schema.Field(i), batch.Column(i), formats[i])
+			}
+			if err := sink(columns, from, to, admit); err != nil {
 				return err
 			}
 		}
@@ -260,33 +270,4 @@ func (c *session) sendRows(r *rows, limit int64, formats []pgtypes.Format, write
 		return sent, r.err
 	}
 	return sent, nil
-}
-
-func (c *session) sendBatch(r *rows, batch arrow.RecordBatch, from, to int, formats []pgtypes.Format, write rowWriter) error {
-	w := &c.wire
-	columns := make([]pgtypes.Encoder, len(formats))
-	for i := range columns {
-		columns[i] = pgtypes.NewEncoder(r.schema.Field(i), batch.Column(i), formats[i])
-	}
-	for row := from; row < to; {
-		start := len(w.out)
-		for ; row < to && len(w.out) < start+flushBytes; row++ {
-			out, err := write(w.out, columns, row)
-			if err != nil {
-				w.out = w.out[:start]
-				return err
-			}
-			w.out = out
-		}
-		if err := c.admit(r.call.ctx, len(w.out)-start); err != nil {
-			w.out = w.out[:start]
-			return err
-		}
-		if len(w.out) >= flushBytes {
-			if err := w.flush(); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

@@ -13,15 +13,16 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 )
 
 // startQuery runs a query up to its first rows. The caller closes them.
-func (c *session) startQuery(st *statement, values []pgtypes.Value) (*rows, error) {
-	if st.locksRows && c.tx.kind != untilSync {
+func (c *Session) startQuery(st *statement, values []pgtypes.Value) (*rows, error) {
+	if st.LocksRows && c.tx.kind != untilSync {
 		return nil, errRowLocks
 	}
-	r := &rows{call: c.newCall(), memory: reservation{budget: c.server.o.Memory.Results}}
+	r := &rows{call: c.newCall(), memory: Reservation{Budget: c.o.ResultMemory}}
 	if err := c.work(r.call, func() error { return c.answer(r, st, values) }); err != nil {
 		err = cmp.Or(context.Cause(r.call.ctx), err)
 		r.close()
@@ -30,45 +31,35 @@ func (c *session) startQuery(st *statement, values []pgtypes.Value) (*rows, erro
 	return r, nil
 }
 
-func (c *session) answer(r *rows, st *statement, values []pgtypes.Value) error {
-	if err := c.noteReads(r.call.ctx, st.tokens); err != nil {
+func (c *Session) answer(r *rows, st *statement, values []pgtypes.Value) error {
+	if err := c.noteReads(r.call.ctx, st.Tokens); err != nil {
 		return err
 	}
-	if batch, err := c.ownResult(st.tokens); batch != nil || err != nil {
+	if batch, err := c.ownResult(st.Tokens); batch != nil || err != nil {
 		if err != nil {
 			return err
 		}
 		r.hold(batch)
-		if st.tokens.at(3).is("setval") {
+		if st.Tokens.At(3).Is("setval") {
 			c.warn("01000", "setval has no effect, since the server keeps no sequences")
 		}
-		changes, err := settingChanges(st.tokens, values)
+		changes, err := settingChanges(st.Tokens, values)
 		return cmp.Or(err, c.changeAll(changes))
 	}
-	if q, err := parseCancellation(st.tokens); err != nil {
+	if q, err := parseCancellation(st.Tokens); err != nil {
 		return err
 	} else if q != nil {
 		return c.cancelOthers(r, q, st, values)
 	}
-	if isAnswered, err := c.startSelection(r, st, values); isAnswered || err != nil {
-		return err
-	}
-	changes, err := settingChanges(st.tokens, values)
+	changes, err := settingChanges(st.Tokens, values)
 	if err != nil {
 		return err
 	}
-	for i, v := range values {
-		if st.parameters[i] == 0 && v.HasOffset() {
-			if _, err := c.describeIn(r.call.ctx, st); err != nil {
-				return err
-			}
-		}
-	}
-	err = c.startInWorker(r, st.tokens, st.parameters, values, nil)
+	err = c.run(r, st, values)
 	// A value without a type is tried as text, which saves a request to a worker, but is ambiguous in places such as $1 + 1.
 	if err != nil && st.hasUntypedParameters() && strings.HasPrefix(err.Error(), "Binder Error") {
 		if _, describeErr := c.describeIn(r.call.ctx, st); describeErr == nil {
-			err = c.startInWorker(r, st.tokens, st.parameters, values, nil)
+			err = c.run(r, st, values)
 		}
 	}
 	if err != nil {
@@ -77,7 +68,7 @@ func (c *session) answer(r *rows, st *statement, values []pgtypes.Value) error {
 	return c.changeAll(changes)
 }
 
-func (c *session) changeAll(changes []settingChange) error {
+func (c *Session) changeAll(changes []settingChange) error {
 	for _, each := range changes {
 		if err := c.change(each.name, each.value, each.isLocal); err != nil {
 			return err
@@ -86,30 +77,30 @@ func (c *session) changeAll(changes []settingChange) error {
 	return nil
 }
 
-func (c *session) startInWorker(r *rows, t tokens, types []uint32, values []pgtypes.Value, together *sqlserver.Batch) error {
-	parameters, err := boundParameters(t, types, values)
+// run gives r the result of a query that reads tables or needs a worker, up to its first rows.
+func (c *Session) run(r *rows, st *statement, values []pgtypes.Value) error {
+	result, err := c.o.SQL.Run(r.call.ctx, st.Statement, &binding{session: c, statement: st, values: values, rows: r}, sqlserver.ReadOnly)
 	if err != nil {
 		return err
 	}
-	request, err := c.request(r.call.ctx, t, parameters)
-	if err != nil {
-		return err
+	if result.Stream != nil {
+		return r.start(result.Stream)
 	}
-	return r.start(func(ctx context.Context, out sqlserver.Output) error {
-		return c.server.o.SQL.RunInWorker(ctx, request, together, out)
-	})
+	r.hold(result.Rows)
+	r.schema = result.Schema
+	return nil
 }
 
 // describeQuery returns the columns of a query, and sets the types of the parameters that have none.
-func (c *session) describeQuery(ctx context.Context, st *statement) (*arrow.Schema, error) {
-	batch, err := c.ownResult(st.tokens)
+func (c *Session) describeQuery(ctx context.Context, st *statement) (*arrow.Schema, error) {
+	batch, err := c.ownResult(st.Tokens)
 	if err != nil {
 		return nil, err
 	}
 	if batch != nil {
 		return batch.Schema(), nil
 	}
-	if q, err := parseCancellation(st.tokens); err != nil {
+	if q, err := parseCancellation(st.Tokens); err != nil {
 		return nil, err
 	} else if q != nil {
 		return c.describeCancellation(ctx, q, st)
@@ -123,18 +114,18 @@ func (c *session) describeQuery(ctx context.Context, st *statement) (*arrow.Sche
 		s.inferTypes(st.parameters)
 		return s.Result(), nil
 	}
-	request, err := c.request(ctx, st.tokens, describedParameters(st.parameters))
+	request, err := c.request(ctx, st.Tokens, describedParameters(st.parameters))
 	if err != nil {
 		return nil, err
 	}
-	d, err := c.server.o.SQL.DescribeInWorker(ctx, request)
+	d, err := c.o.SQL.DescribeInWorker(ctx, request)
 	if err != nil {
 		return nil, err
 	}
 	for _, use := range d.Parameters.Fields() {
 		number, err := strconv.Atoi(use.Name)
 		if err != nil || number < 1 || number > len(st.parameters) {
-			return nil, errorf("42601", "parameters are written $1, $2 and so on")
+			return nil, Errorf("42601", "parameters are written $1, $2 and so on")
 		}
 		n := number - 1
 		if st.parameters[n] == 0 || isText(st.parameters[n]) { // text is also what is left if a place tells nothing
@@ -144,16 +135,16 @@ func (c *session) describeQuery(ctx context.Context, st *statement) (*arrow.Sche
 	return d.Result, nil
 }
 
-// ownResult returns that of SHOW for a setting, and of the queries of dumps and of connection pools. It is nil for others.
-func (c *session) ownResult(t tokens) (arrow.RecordBatch, error) {
+// ownResult returns the result of SHOW for a setting, and of the queries of dumps and of connection pools. It is nil for others.
+func (c *Session) ownResult(t tokens) (arrow.RecordBatch, error) {
 	if batch := dumpResult(t); batch != nil {
 		return batch, nil
 	}
-	if len(t) == 4 && t.begins("select", "pg_advisory_unlock_all", "(", ")") { // there are no such locks
-		return textBatch([]string{t[1].value()}, []string{""}), nil
+	if len(t) == 4 && t.Begins("select", "pg_advisory_unlock_all", "(", ")") { // there are no such locks
+		return textBatch([]string{t[1].Value()}, []string{""}), nil
 	}
-	if len(t) == 2 && t.begins("select") && t[1].kind == numberToken {
-		n, err := strconv.ParseInt(t[1].text, 10, 32)
+	if len(t) == 2 && t.Begins("select") && t[1].Kind == sqllex.Number {
+		n, err := strconv.ParseInt(t[1].Text, 10, 32)
 		if err != nil {
 			return nil, nil
 		}
@@ -162,11 +153,11 @@ func (c *session) ownResult(t tokens) (arrow.RecordBatch, error) {
 		schema := arrow.NewSchema([]arrow.Field{{Name: "?column?", Type: b.Type()}}, nil)
 		return array.NewRecordBatch(schema, []arrow.Array{b.NewArray()}, 1), nil
 	}
-	if !t.take("show") {
+	if !t.Take("show") {
 		return nil, nil
 	}
 	values := c.settings.values
-	if len(t) == 1 && t[0].is("all") {
+	if len(t) == 1 && t[0].Is("all") {
 		var cells []string
 		for _, name := range slices.Sorted(maps.Keys(values)) {
 			cells = append(cells, name, values[name])
@@ -175,7 +166,7 @@ func (c *session) ownResult(t tokens) (arrow.RecordBatch, error) {
 	}
 	name := settingName(&t)
 	if value, ok := values[name]; ok {
-		return textBatch([]string{cmp.Or(knownSettings[name].reportedAs, name)}, []string{value}), t.end()
+		return textBatch([]string{cmp.Or(knownSettings[name].reportedAs, name)}, []string{value}), t.End()
 	}
 	if len(t) > 0 || slices.Contains([]string{"tables", "databases", "schemas"}, name) { // as DuckDB has them
 		return nil, nil
@@ -205,24 +196,24 @@ type settingChange struct {
 func settingChanges(t tokens, values []pgtypes.Value) (changes []settingChange, _ error) {
 	for i := range t {
 		rest := t[i:]
-		if !rest.take("set_config", "(") {
+		if !rest.Take("set_config", "(") {
 			continue
 		}
 		var arguments []string
 		for _, separator := range []string{",", ",", ")"} {
-			argument := rest.next()
+			argument := rest.Next()
 			_, cast := castAt(rest)
 			rest = rest[cast:]
-			isConstant := argument.kind == stringToken || argument.is("true") || argument.is("false")
-			if argument.kind == parameterToken && rest.take(separator) {
-				arguments = append(arguments, values[argument.number()].Text)
-			} else if isConstant && rest.take(separator) {
-				arguments = append(arguments, argument.value())
+			isConstant := argument.Kind == sqllex.String || argument.Is("true") || argument.Is("false")
+			if argument.Kind == sqllex.Parameter && rest.Take(separator) {
+				arguments = append(arguments, values[argument.Number()].Text)
+			} else if isConstant && rest.Take(separator) {
+				arguments = append(arguments, argument.Value())
 			}
 		}
-		isConditional := slices.ContainsFunc(t, func(t token) bool { return t.is("from") || t.is("where") || t.is("case") })
+		isConditional := slices.ContainsFunc(t, func(t token) bool { return t.Is("from") || t.Is("where") || t.Is("case") })
 		if len(arguments) != 3 || isConditional {
-			return nil, errorf("0A000", "set_config takes only constants, in a SELECT without FROM")
+			return nil, Errorf("0A000", "set_config takes only constants, in a SELECT without FROM")
 		}
 		isLocal := arguments[2] == "t" || isOn.MatchString(strings.ToLower(arguments[2]))
 		changes = append(changes, settingChange{name: arguments[0], value: arguments[1], isLocal: isLocal})

@@ -17,7 +17,7 @@ import (
 type rows struct {
 	call   *call
 	schema *arrow.Schema
-	memory reservation
+	memory Reservation
 
 	// batches have been received. The first offset rows of the first one were taken.
 	batches []arrow.RecordBatch
@@ -28,10 +28,7 @@ type rows struct {
 	err  error
 }
 
-// producer sends a result.
-type producer func(context.Context, sqlserver.Output) error
-
-var errClosed = errorf("34000", "the cursor was closed")
+var errClosed = Errorf("34000", "the cursor was closed")
 
 // output passes a result to the reader of its rows.
 type output struct {
@@ -47,7 +44,7 @@ func (o output) Begin(schema *arrow.Schema) error {
 
 // Send implements [sqlserver.Output].
 func (o output) Send(batch arrow.RecordBatch) error {
-	if o.rows.memory.budget != nil && !isSmall(batch) {
+	if o.rows.memory.Budget != nil && !isSmall(batch) {
 		if err := o.rows.reserve(); err != nil {
 			return err
 		}
@@ -59,8 +56,8 @@ func (o output) Send(batch arrow.RecordBatch) error {
 }
 
 // start runs a query up to its first rows.
-func (r *rows) start(produce producer) error {
-	r.err = nil // of an earlier attempt
+func (r *rows) start(produce sqlserver.Producer) error {
+	r.err = nil // an earlier attempt may have left one
 	r.next, r.stop = iter.Pull(func(yield func(arrow.RecordBatch) bool) { r.err = produce(r.call.ctx, output{r, yield}) })
 	r.receive()
 	return r.err
@@ -72,6 +69,14 @@ func (r *rows) hold(batch arrow.RecordBatch) {
 	if batch.NumRows() > 0 {
 		r.batches = []arrow.RecordBatch{batch}
 	}
+}
+
+// collect makes all that a producer sends the result, without a coroutine.
+func (r *rows) collect(produce sqlserver.Producer) error {
+	return produce(r.call.ctx, output{rows: r, yield: func(batch arrow.RecordBatch) bool {
+		r.batches = append(r.batches, batch)
+		return true
+	}})
 }
 
 func (r *rows) receive() {
@@ -118,15 +123,15 @@ func (r *rows) fail(err error) {
 	if r.stop != nil {
 		r.stop()
 	}
-	r.memory.shrink(0)
+	r.memory.Shrink(0)
 	*r = rows{call: r.call, schema: r.schema, err: err}
 }
 
 func (r *rows) close() { r.fail(errClosed) }
 
 // admit returns when the quota allows some bytes of rows to be sent, and checks that the caller still may read them.
-func (c *session) admit(ctx context.Context, bytes int) error {
-	if quotas := c.server.o.Quotas; quotas.Active() {
+func (c *Session) admit(ctx context.Context, bytes int) error {
+	if quotas := c.o.Quotas; quotas.Active() {
 		client := quota.Client{User: c.identity.UserName(), ID: c.settings.values["application_name"]}
 		if pause := quotas.Charge(quota.Fetch, client, float64(bytes)); pause > 0 {
 			_ = backoff.Sleep(ctx, pause) // the cause is returned below

@@ -13,9 +13,10 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
-	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -24,19 +25,19 @@ type selection struct {
 	*sqlserver.Selection
 	plainQuery
 	builder    *array.RecordBuilder
-	searchPath []string // for which it was made
+	searchPath []string // the session's path when the selection was made
 }
 
-// selectionOf returns nil, and no error, for a query that needs a worker. It takes no values for one that is only described.
-func (c *session) selectionOf(ctx context.Context, st *statement, values []pgtypes.Value) (_ *selection, err error) {
+// selectionOf returns nil, and no error, for a query that needs a worker. It takes no values for a query that is only described.
+func (c *Session) selectionOf(ctx context.Context, st *statement, values []pgtypes.Value) (_ *selection, err error) {
 	if st.lookup != nil && slices.Equal(st.lookup.searchPath, c.settings.searchPath) {
 		return st.lookup, nil
 	}
-	from := slices.IndexFunc(st.tokens, func(t token) bool { return t.is("from") })
-	if !st.tokens.begins("select") || from < 0 || readsCatalog(st.tokens) {
+	from := slices.IndexFunc(st.Tokens, func(t token) bool { return t.Is("from") })
+	if !st.Tokens.Begins("select") || from < 0 || readsCatalog(st.Tokens) {
 		return nil, nil
 	}
-	qualified, err := c.qualify(ctx, st.tokens, from+1)
+	qualified, err := c.qualify(ctx, st.Tokens, from+1)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +45,7 @@ func (c *session) selectionOf(ctx context.Context, st *statement, values []pgtyp
 	if slices.ContainsFunc(s.counts, func(a argument) bool { return !a.fits(pgtype.Int8OID, st.parameters) }) {
 		return nil, nil
 	}
-	s.Selection, err = c.server.o.SQL.Select(ctx, s.tokens.String())
+	s.Selection, err = c.o.SQL.Select(ctx, s.tokens.String())
 	if s.Selection == nil {
 		return nil, err
 	}
@@ -82,7 +83,7 @@ func (s *selection) inferTypes(parameters []uint32) {
 
 // dependsOnZone reports whether a token may be, or compute, a time without an offset.
 func dependsOnZone(t token) bool {
-	return t.kind == stringToken || t.is("now") || t.is("current_date") || t.is("current_timestamp") || t.is("today")
+	return t.Kind == sqllex.String || t.Is("now") || t.Is("current_date") || t.Is("current_timestamp") || t.Is("today")
 }
 
 // row returns the values in the types of the columns that they are compared with, or nil if those cannot hold them.
@@ -99,89 +100,24 @@ func (s *selection) row(values []pgtypes.Value) arrow.RecordBatch {
 // mayEscapePattern reports whether a pattern of LIKE may have a backslash, which is an escape character only once a worker has
 // rewritten the statement.
 func mayEscapePattern(t tokens, values []pgtypes.Value) bool {
-	if !slices.ContainsFunc(t, func(each token) bool { return each.is("like") || each.is("ilike") }) {
+	if !slices.ContainsFunc(t, func(each token) bool { return each.Is("like") || each.Is("ilike") }) {
 		return false
 	}
-	return slices.ContainsFunc(t, func(each token) bool { return strings.Contains(each.text, `\`) }) ||
+	return slices.ContainsFunc(t, func(each token) bool { return strings.Contains(each.Text, `\`) }) ||
 		slices.ContainsFunc(values, func(v pgtypes.Value) bool { return strings.Contains(v.Text, `\`) })
-}
-
-// startSelection reports false, and no error, if the query needs a worker.
-func (c *session) startSelection(r *rows, st *statement, values []pgtypes.Value) (isAnswered bool, _ error) {
-	if mayEscapePattern(st.tokens, values) {
-		return false, nil
-	}
-	kept := st.lookup
-	s, err := c.selectionOf(r.call.ctx, st, values)
-	if s == nil {
-		return false, err
-	}
-	row := s.row(values)
-	if row == nil || (c.settings.values[postgresSemantics] == "on" && s.MayDifferInPostgres(row)) {
-		return false, nil
-	}
-	if c.settings.values["whole_transactions"] != "on" {
-		r.call.ctx = sqlserver.WithNewestRows(r.call.ctx)
-	}
-	if c.settings.values["stale_reads"] == "on" {
-		r.call.ctx = tableservice.WithStaleReads(r.call.ctx)
-	}
-	if s.IsOrdered() {
-		isAnswered, err := c.startOrdered(r, s, row)
-		if isSmall(r.batches...) {
-			return isAnswered, err
-		}
-		return true, r.reserve()
-	}
-	if !s.IsLookup() || slices.ContainsFunc(values, func(v pgtypes.Value) bool { return v.IsNull }) {
-		produce := s.Bind(row)
-		if produce == nil {
-			return false, nil
-		}
-		if s.Scans() { // before its first read, since nothing else bounds how many run at once
-			if err := r.reserve(); err != nil {
-				return false, err
-			}
-		}
-		return true, r.start(produce)
-	}
-	found, err := s.Find(r.call.ctx, row)
-	if err == nil {
-		r.hold(found)
-		r.schema = s.Result()
-		return true, nil
-	}
-	st.lookup = nil
-	if s == kept && r.call.ctx.Err() == nil { // the table may have changed since
-		return c.startSelection(r, st, values)
-	}
-	return false, err
-}
-
-// startOrdered reports false if the query needs a worker.
-func (c *session) startOrdered(r *rows, s *selection, parameters arrow.RecordBatch) (isAnswered bool, _ error) {
-	nulls := sqlserver.NullsLastWithWarning
-	if c.settings.values[postgresSemantics] == "on" {
-		nulls = sqlserver.NullsFirst
-	}
-	sorted, err := s.Sort(r.call.ctx, parameters, nulls)
-	if sorted != nil {
-		r.hold(sorted)
-	}
-	return sorted != nil, err
 }
 
 // qualify returns a statement in which the table at an index has its schema, if that is not the default one. A worker
 // follows the search path itself.
-func (c *session) qualify(ctx context.Context, t tokens, at int) (tokens, error) {
-	if !t.at(at).isName() || t.at(at+1).is(".") || (isDefaultPath(c.settings.searchPath) && c.temporary == nil) {
+func (c *Session) qualify(ctx context.Context, t tokens, at int) (tokens, error) {
+	if !t.At(at).IsName() || t.At(at+1).Is(".") || (isDefaultPath(c.settings.searchPath) && c.temporary == nil) {
 		return t, nil
 	}
-	namesakes := c.server.o.Tables.Catalog.Namesakes(ctx, strings.ToLower(t[at].value()))
+	namesakes := c.o.Tables.Catalog.Namesakes(ctx, strings.ToLower(t[at].Value()))
 	for _, schema := range c.existingSchemas(ctx) {
 		names := namesakes
 		if schema == protocol.KafkaDatabase {
-			topics, err := c.server.o.Tables.Catalog.ListTables(ctx, flightrpc.ListTables{Database: schema})
+			topics, err := c.o.Tables.Catalog.ListTables(ctx, flightrpc.ListTables{Database: schema})
 			if err != nil {
 				return nil, err
 			}
@@ -189,10 +125,10 @@ func (c *session) qualify(ctx context.Context, t tokens, at int) (tokens, error)
 		}
 		isMeant := func(name string) bool {
 			database, table := protocol.SplitName(name)
-			return database == schema && strings.EqualFold(table, t[at].value())
+			return database == schema && strings.EqualFold(table, t[at].Value())
 		}
 		if slices.ContainsFunc(names, isMeant) {
-			prefix := tokens{{kind: quotedToken, text: quoteName(schema), gap: " "}, {text: "."}}
+			prefix := tokens{{Kind: sqllex.Quoted, Text: sqlstatement.QuoteName(schema), Gap: " "}, {Text: "."}}
 			return slices.Concat(t[:at], prefix, t[at:]), nil
 		}
 	}
@@ -202,7 +138,7 @@ func (c *session) qualify(ctx context.Context, t tokens, at int) (tokens, error)
 func isDefaultPath(path []string) bool { return len(path) == 1 && path[0] == protocol.DefaultDatabase }
 
 // existingSchemas returns the session's temporary database and its search path, without the schemas that the caller cannot see. It is not nil.
-func (c *session) existingSchemas(ctx context.Context) []string {
+func (c *Session) existingSchemas(ctx context.Context) []string {
 	path := c.settings.searchPath
 	if c.temporary != nil {
 		path = append([]string{c.temporary.Database}, path...)
@@ -210,7 +146,7 @@ func (c *session) existingSchemas(ctx context.Context) []string {
 	if isDefaultPath(path) {
 		return path
 	}
-	visible := c.server.o.Tables.Catalog.VisibleDatabases(ctx, path)
+	visible := c.o.Tables.Catalog.VisibleDatabases(ctx, path)
 	isMissing := func(schema string) bool {
 		return schema != protocol.DefaultDatabase && !slices.Contains(visible, schema)
 	}

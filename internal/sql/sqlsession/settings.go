@@ -9,14 +9,17 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // serverVersion is the release of PostgreSQL whose catalog the workers have.
 const serverVersion = "15.0"
 
-// settings are those of a session. They are immutable.
+// settings has the values of a session's settings. It is immutable.
 type settings struct {
 	values map[string]string // by the name in lower case
 
@@ -25,7 +28,7 @@ type settings struct {
 	timeout    time.Duration
 }
 
-// setting is one that the server knows.
+// setting describes a setting that the server knows.
 type setting struct {
 	initial string
 	// accepted matches the values in lower case that the server can honour. A setting without it is fixed.
@@ -117,7 +120,7 @@ func defaultSettings(user string, o *Options) *settings {
 }
 
 func unknownSetting(name string) error {
-	return errorf("42704", "unrecognized configuration parameter %.100q", name)
+	return Errorf("42704", "unrecognized configuration parameter %.100q", name)
 }
 
 // with returns the settings with one value changed.
@@ -129,11 +132,11 @@ func (s *settings) with(name, value string) (_ *settings, err error) {
 	case !isKnown && !strings.Contains(name, "."):
 		return nil, unknownSetting(name)
 	case len(name)+len(value) > maxSettingBytes || (!isKnown && len(s.values) >= maxSettings):
-		return nil, errorf("54000", "a session has at most %d settings, of %d bytes each", maxSettings, maxSettingBytes)
+		return nil, Errorf("54000", "a session has at most %d settings, of %d bytes each", maxSettings, maxSettingBytes)
 	case isKnown && known.accepted == nil:
-		return nil, errorf("55P02", "parameter %q cannot be changed", name)
+		return nil, Errorf("55P02", "parameter %q cannot be changed", name)
 	case isKnown && !known.accepted.MatchString(lower):
-		return nil, errorf("22023", "parameter %q cannot be %.100q here; it is %q", name, value, s.values[name])
+		return nil, Errorf("22023", "parameter %q cannot be %.100q here; it is %q", name, value, s.values[name])
 	}
 	changed := *s
 	switch {
@@ -181,26 +184,26 @@ func parseZone(text string) (*time.Location, error) {
 	}
 	zone, err := time.LoadLocation(name)
 	if err != nil || name == "" || name == "Local" {
-		return time.UTC, errorf("22023", "invalid time zone %.100q: use a name such as Europe/Berlin, or whole hours", text)
+		return time.UTC, Errorf("22023", "invalid time zone %.100q: use a name such as Europe/Berlin, or whole hours", text)
 	}
 	return zone, nil
 }
 
 func parseSearchPath(text string) (path []string, _ error) {
-	statements, err := split(strings.ReplaceAll(text, "$user", "user"))
-	if err != nil || len(statements) > 1 {
-		return nil, errorf("22023", "invalid search_path %.100q", text)
+	names, _, err := sqlstatement.Tokenize(strings.ReplaceAll(text, "$user", "user"))
+	if err != nil || !utf8.ValidString(text) {
+		return nil, Errorf("22023", "invalid search_path %.100q", text)
 	}
-	for _, t := range slices.Concat(statements...) {
-		if !t.isName() && !t.is(",") {
-			return nil, errorf("22023", "invalid search_path %.100q: put names in double quotes", text)
+	for _, t := range names {
+		if !t.IsName() && !t.Is(",") {
+			return nil, Errorf("22023", "invalid search_path %.100q: put names in double quotes", text)
 		}
-		if t.isName() {
-			path = append(path, t.value())
+		if t.IsName() {
+			path = append(path, t.Value())
 		}
 	}
 	if slices.Contains(path, "pg_temp") && !slices.Equal(path, []string{"pg_catalog", "pg_temp"}) { // tools set that to find no user's names
-		return nil, errorf("0A000", "search_path cannot have pg_temp: temporary tables are always found first, and only CREATE TEMPORARY TABLE makes one")
+		return nil, Errorf("0A000", "search_path cannot have pg_temp: temporary tables are always found first, and only CREATE TEMPORARY TABLE makes one")
 	}
 	return path, nil
 }
@@ -217,87 +220,87 @@ func parseTimeout(text string) (time.Duration, error) {
 			return time.Duration(n) * unit, nil
 		}
 	}
-	return 0, errorf("22023", "invalid statement_timeout %.100q: use a whole number of ms, s, min, h or d", text)
+	return 0, Errorf("22023", "invalid statement_timeout %.100q: use a whole number of ms, s, min, h or d", text)
 }
 
 // settingName reads the name of SET, RESET or SHOW.
 func settingName(t *tokens) string {
 	switch {
-	case t.take("time", "zone"):
+	case t.Take("time", "zone"):
 		return "timezone"
-	case t.take("transaction", "isolation", "level"):
+	case t.Take("transaction", "isolation", "level"):
 		return transactionIsolation
-	case t.take("session", "authorization"):
+	case t.Take("session", "authorization"):
 		return "session_authorization"
-	case t.take("names"):
+	case t.Take("names"):
 		return "client_encoding"
-	case t.take("schema"):
+	case t.Take("schema"):
 		return "search_path"
 	}
-	t.take("variable") // as on the other listeners, whose advice the errors give
-	name := t.next().value()
-	for t.take(".") {
-		name += "." + t.next().value()
+	t.Take("variable") // as on the other listeners, whose advice the errors give
+	name := t.Next().Value()
+	for t.Take(".") {
+		name += "." + t.Next().Value()
 	}
 	return strings.ToLower(name)
 }
 
 // set runs SET, after its first word.
-func (c *session) set(t tokens) error {
-	if t.take("session", "characteristics", "as", "transaction") {
+func (c *Session) set(t tokens) error {
+	if t.Take("session", "characteristics", "as", "transaction") {
 		return c.setModes(t, "default_")
 	}
-	isLocal := t.take("local")
-	if !t.begins("session", "authorization") {
-		t.take("session")
+	isLocal := t.Take("local")
+	if !t.Begins("session", "authorization") {
+		t.Take("session")
 	}
-	if c.tx.kind == untilSync && (isLocal || t.begins("transaction")) {
+	if c.tx.kind == untilSync && (isLocal || t.Begins("transaction")) {
 		c.warn("25P01", "this setting lasts only for a transaction block, and there is none")
 	}
-	if t.take("transaction") {
+	if t.Take("transaction") {
 		return c.setModes(t, "")
 	}
 	name := settingName(&t)
-	if !t.take("to") {
-		t.take("=")
+	if !t.Take("to") {
+		t.Take("=")
 	}
-	if name == "timezone" && t.begins("interval") && t.at(1).kind == stringToken {
+	if name == "timezone" && t.Begins("interval") && t.At(1).Kind == sqllex.String {
 		return c.setZoneInterval(t[1:], isLocal)
 	}
 	if len(t) == 0 {
-		return t.unexpected()
+		return t.Unexpected()
 	}
-	if len(t) == 1 && (t[0].is("default") || t[0].is("local")) {
+	if len(t) == 1 && (t[0].Is("default") || t[0].Is("local")) {
 		return c.resetSetting(name, isLocal)
 	}
 	var value strings.Builder
 	for _, each := range t {
 		switch {
-		case each.is(","):
+		case each.Is(","):
 			value.WriteString(", ")
-		case name == "search_path" && each.kind != wordToken && each.kind != symbolToken:
-			value.WriteString(quoteName(each.value()))
+		case name == "search_path" && each.Kind != sqllex.Word && each.Kind != sqllex.Symbol:
+			value.WriteString(sqlstatement.QuoteName(each.Value()))
 		default:
-			value.WriteString(each.value())
+			value.WriteString(each.Value())
 		}
 	}
 	return c.change(name, value.String(), isLocal)
 }
 
 // setZoneInterval reads an offset east of Greenwich, as in '+02:00' HOUR TO MINUTE.
-func (c *session) setZoneInterval(t tokens, isLocal bool) error {
-	hours := strings.TrimSuffix(t.next().value(), ":00")
-	if !t.take("hour", "to", "minute") {
-		t.take("hour")
+func (c *Session) setZoneInterval(t tokens, isLocal bool) error {
+	hours := strings.TrimSuffix(t.Next().Value(), ":00")
+	if !t.Take("hour", "to", "minute") {
+		t.Take("hour")
 	}
 	if _, err := strconv.Atoi(hours); err != nil || len(t) > 0 {
-		return errorf("22023", "the interval of a time zone must be whole hours, such as '+02:00'; or use a name such as Asia/Kolkata")
+		return Errorf("22023", "the interval of a time zone must be whole hours, such as '+02:00'; or use a name such as Asia/Kolkata")
 	}
 	return c.change("timezone", hours, isLocal)
 }
 
 // change sets a value for the session, or if isLocal until the end of the transaction.
-func (c *session) change(name, value string, isLocal bool) error {
+func (c *Session) change(name, value string, isLocal bool) error {
 	changed, err := c.settings.with(name, value)
 	if err != nil {
 		return err
@@ -315,21 +318,21 @@ func (c *session) change(name, value string, isLocal bool) error {
 	return nil
 }
 
-func (c *session) reset(t tokens) error {
-	if t.take("all") {
+func (c *Session) reset(t tokens) error {
+	if t.Take("all") {
 		c.settings = c.initial
 		c.tx.committed = c.initial
-		return t.end()
+		return t.End()
 	}
 	name := settingName(&t)
-	if err := t.end(); err != nil {
+	if err := t.End(); err != nil {
 		return err
 	}
 	return c.resetSetting(name, false)
 }
 
 // resetSetting gives a setting the value that the session began with.
-func (c *session) resetSetting(name string, isLocal bool) error {
+func (c *Session) resetSetting(name string, isLocal bool) error {
 	if name == "session_authorization" || name == "role" { // neither can have changed
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/sqllex"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
 )
 
 func TestStringsWithAnEHaveAllOfPostgreSQLsEscapes(t *testing.T) {
@@ -16,12 +17,12 @@ func TestStringsWithAnEHaveAllOfPostgreSQLsEscapes(t *testing.T) {
 		`E'\b\f\n\r\t'`: "\b\f\n\r\t", `e'\1\037\1011'`: "\x01\x1fA1", `E'\x1f\x9\xg'`: "\x1f\txg", `E'\\N\N\'''\|'`: `\NN''|`,
 		`E'\u00e9\U0001F600\ud83d\ude00\303\251'`: "é😀😀é",
 	} {
-		statements, err := split(text)
+		statement, _, err := sqlstatement.Tokenize(text)
 		require.NoError(t, err, text)
-		require.Equal(t, want, statements[0][0].value(), text)
+		require.Equal(t, want, statement[0].Value(), text)
 	}
 	for _, text := range []string{`E'\0'`, `E'\xff'`, `E'\u12'`, `E'\ud83d'`, `E'\ud83d\u0041'`, `E'\UFFFFFFFF'`} {
-		_, err := split(text)
+		_, _, err := sqlstatement.Tokenize(text)
 		require.ErrorContains(t, err, sqllex.ErrEscape.Error(), text)
 	}
 }

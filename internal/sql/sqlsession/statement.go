@@ -5,40 +5,34 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
+	"github.com/tidemark-io/tidemark/internal/format/sqllex"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
 )
 
 // maxStatementBytes bounds the memory of a session's prepared statements.
 const maxStatementBytes = 32 << 20
 
-// statement is one that was divided into tokens.
+// statement is a prepared statement, or a statement of a simple query.
 type statement struct {
-	tokens tokens
-	verb   string // the first word
-	text   string // for pg_stat_activity
-	query  string // as it was prepared
-	// parameters has the OID of each. It is 0 until it is known.
+	*sqlstatement.Statement
+	text  string // for pg_stat_activity
+	query string // as it was prepared
+	// parameters has the OID of each parameter. It is 0 until it is known.
 	parameters []uint32
 	// isInferred tells of each parameter whether the client has left its type to the server.
 	isInferred []bool
 	// announced has the columns that the client was last told of, or is nil.
 	announced []announcedColumn
-	lookup    *selection       // kept if it is one by key
-	direct    *sqlwrite.Direct // set if it writes without a worker
-	// returns is set for a write with RETURNING.
-	returns bool
-	// locksRows is set for a query that was sent with FOR UPDATE or the like.
-	locksRows bool
-	bytes     int
+	// lookup is kept for the next execution if the statement selects by the primary key.
+	lookup *selection
+	bytes  int
 }
 
 type announcedColumn struct {
@@ -46,29 +40,31 @@ type announcedColumn struct {
 	oid  uint32
 }
 
-func newStatement(t tokens, declared []uint32) (*statement, error) {
+// parse reads a statement in the session's dialect.
+func (c *Session) parse(text string) (*sqlstatement.Statement, error) {
+	return sqlstatement.Parse(text, sqlstatement.Dialect{IsPostgres: true, Rewrite: c.withTemporaryDatabase})
+}
+
+// newStatement takes the types of the parameters that the client has declared.
+func newStatement(parsed *sqlstatement.Statement, declared []uint32) (*statement, error) {
 	const statementBytes, tokenBytes = 4 << 10, 48
-	t, locksRows := withoutRowLocks(t)
-	st := &statement{tokens: t, verb: t.at(0).value(), locksRows: locksRows, parameters: slices.Clone(declared), bytes: statementBytes + tokenBytes*len(t)}
+	t := parsed.Tokens
+	st := &statement{Statement: parsed, parameters: slices.Clone(declared), bytes: statementBytes + tokenBytes*len(t)}
 	for i, each := range t {
-		if each.kind != parameterToken {
+		if each.Kind != sqllex.Parameter {
 			continue
 		}
-		n := each.number()
+		n := each.Number()
 		if n < 0 || n >= math.MaxUint16 {
-			return nil, errorf("42P02", "there is no parameter %.20s", each.text)
+			return nil, Errorf("42P02", "there is no parameter %.20s", each.Text)
 		}
 		st.parameters = append(st.parameters, make([]uint32, max(n+1-len(st.parameters), 0))...)
 		if st.parameters[n] == 0 || st.parameters[n] == pgtype.UnknownOID {
 			st.parameters[n], _ = castAt(t[i+1:])
 		}
 	}
-	if t.writes() || slices.Contains([]string{"alter", "drop", "comment", "grant", "revoke"}, st.verb) {
-		st.direct = sqlwrite.Parse(t.written(), true)
-	}
-	st.returns = t.changeVerb() != "" && t.findOutside("returning") != ""
-	if t.isLong() {
-		st.parameters = append(st.parameters, make([]uint32, max(st.direct.Parameters-len(st.parameters), 0))...)
+	if st.IsLong {
+		st.parameters = append(st.parameters, make([]uint32, max(st.Direct.Parameters-len(st.parameters), 0))...)
 	}
 	for _, oid := range st.parameters {
 		st.isInferred = append(st.isInferred, oid == 0)
@@ -77,44 +73,19 @@ func newStatement(t tokens, declared []uint32) (*statement, error) {
 	return st, nil
 }
 
-// number returns the index of a parameter, or -1.
-func (t token) number() int {
-	n, err := strconv.Atoi(t.text[1:])
-	if err != nil {
-		return -1
-	}
-	return n - 1
+// inner returns a query within the statement, which shares its parameters.
+func (st *statement) inner(query tokens) *statement {
+	return &statement{Statement: sqlstatement.Subquery(query), parameters: st.parameters}
 }
-
-// changeVerb returns insert, update, delete or merge for such a statement, also after WITH, and otherwise "".
-func (t tokens) changeVerb() string {
-	verb := t.at(0).value()
-	if t.begins("with") {
-		verb = t.findOutside("select", "values", "insert", "update", "delete", "merge")
-	}
-	if t.at(0).kind != wordToken || !slices.Contains([]string{"insert", "update", "delete", "merge"}, verb) {
-		return ""
-	}
-	return verb
-}
-
-// writes reports whether a statement may change a table.
-func (t tokens) writes() bool {
-	return t.changeVerb() != "" || t.begins("create") || t.begins("refresh", "materialized") || t.begins("drop", "view") ||
-		t.begins("drop", "materialized") || t.begins("drop", "table") || t.begins("drop", "schema") || t.begins("alter", "table") ||
-		t.begins("truncate") || t.isCopyFrom()
-}
-
-func (st *statement) writes() bool { return st.direct != nil || st.tokens.writes() }
 
 // tablesMayName reports whether a column of the result may have its name from a table, and not from the statement, as with a *.
 // A name that is an expression may change with the values of the parameters.
 func (st *statement) tablesMayName(column string) bool {
-	for i, t := range st.tokens {
-		before := st.tokens.at(i - 1)
-		isStar := t.is("*") && slices.ContainsFunc([]string{"select", "distinct", "all", ",", ".", ")"}, before.is)
-		isBareFrom := t.is("from") && (i == 0 || before.is("("))
-		if isStar || isBareFrom || t.is("columns") || t.is("table") || t.is("pivot") {
+	for i, t := range st.Tokens {
+		before := st.Tokens.At(i - 1)
+		isStar := t.Is("*") && slices.ContainsFunc([]string{"select", "distinct", "all", ",", ".", ")"}, before.Is)
+		isBareFrom := t.Is("from") && (i == 0 || before.Is("("))
+		if isStar || isBareFrom || t.Is("columns") || t.Is("table") || t.Is("pivot") {
 			return !strings.Contains(column, "(")
 		}
 	}
@@ -123,63 +94,59 @@ func (st *statement) tablesMayName(column string) bool {
 
 func (st *statement) hasUntypedParameters() bool { return slices.Contains(st.parameters, 0) }
 
-func (c *session) statement(name string) (*statement, error) {
+func (c *Session) statement(name string) (*statement, error) {
 	st := c.statements[name]
 	if st == nil {
-		return nil, errorf("26000", "prepared statement %.100q does not exist", name)
+		return nil, Errorf("26000", "prepared statement %.100q does not exist", name)
 	}
 	return st, c.checkBlock(st)
 }
 
-func (c *session) closeStatement(name string) {
+// CloseStatement forgets a prepared statement, if it exists.
+func (c *Session) CloseStatement(name string) {
 	if st := c.statements[name]; st != nil {
 		c.statementBytes -= st.bytes
 		delete(c.statements, name)
 	}
 }
 
-// parse leaves the mistakes of a statement to be found when it is described or run, which saves a request to a worker.
-func (c *session) parse(m *pgproto3.Parse) error {
-	if m.Name == "" {
-		c.closeStatement("")
+// Prepare keeps a statement under a name. oids has the types of its first parameters, with 0 for an unknown one. It leaves the
+// mistakes of the statement to be found when that is described or run, which saves a request to a worker.
+func (c *Session) Prepare(name, query string, oids []uint32) error {
+	if name == "" {
+		c.CloseStatement("")
 	}
-	statements, err := split(m.Query)
-	switch {
-	case err != nil:
-		return err
-	case len(statements) > 1:
-		return errorf("42601", "cannot insert multiple commands into a prepared statement")
-	case c.statements[m.Name] != nil:
-		return errorf("42P05", "prepared statement %.100q already exists", m.Name)
-	}
-	t, err := c.withTemporaryDatabase(slices.Concat(statements...))
+	parsed, err := c.parse(query)
 	if err != nil {
 		return err
 	}
-	st, err := newStatement(t, m.ParameterOIDs)
+	if c.statements[name] != nil {
+		return Errorf("42P05", "prepared statement %.100q already exists", name)
+	}
+	st, err := newStatement(parsed, oids)
 	if err != nil {
 		return err
 	}
 	if err := c.checkBlock(st); err != nil {
 		return err
 	}
-	st.text = shownQuery(m.Query)
-	st.query = m.Query
-	st.bytes += len(m.Name) + len(m.Query)
+	st.text = shownQuery(query)
+	st.query = query
+	st.bytes += len(name) + len(query)
 	if c.statementBytes+st.bytes > maxStatementBytes {
-		return errorf("54000", "the prepared statements of this session take more than %d bytes; deallocate some", maxStatementBytes)
+		return Errorf("54000", "the prepared statements of this session take more than %d bytes; deallocate some", maxStatementBytes)
 	}
-	if err := c.keep(m.Name, st.bytes); err != nil {
+	if err := c.keep(name, st.bytes); err != nil {
 		return err
 	}
-	c.statements[m.Name] = st
+	c.statements[name] = st
 	c.statementBytes += st.bytes
-	c.batch.noteParsed(m.Name)
-	c.wire.send(&pgproto3.ParseComplete{})
+	c.batch.noteParsed(name)
 	return nil
 }
 
-func (c *session) describeStatement(name string) error {
+// DescribeStatement tells the client the types of a prepared statement's parameters, and its columns.
+func (c *Session) DescribeStatement(name string) error {
 	st, err := c.statement(name)
 	if err != nil {
 		return err
@@ -188,9 +155,9 @@ func (c *session) describeStatement(name string) error {
 	if err != nil {
 		return err
 	}
-	c.wire.send(&pgproto3.ParameterDescription{ParameterOIDs: st.parameters})
+	c.client.DescribeParameters(st.parameters)
 	if schema == nil {
-		c.wire.send(&pgproto3.NoData{})
+		c.client.DescribeRows(nil)
 	} else {
 		c.announce(st, schema, nil)
 	}
@@ -198,9 +165,9 @@ func (c *session) describeStatement(name string) error {
 }
 
 // describe gives every parameter a type, and returns the columns of the result, or nil if there is none.
-func (c *session) describe(st *statement) (schema *arrow.Schema, _ error) {
-	if st.verb == "fetch" {
-		cursor, _, err := c.parseFetch(st.tokens[1:])
+func (c *Session) describe(st *statement) (schema *arrow.Schema, _ error) {
+	if st.Verb == "fetch" {
+		cursor, _, err := c.parseFetch(st.Tokens[1:])
 		if err != nil {
 			return nil, err
 		}
@@ -218,14 +185,14 @@ func (c *session) describe(st *statement) (schema *arrow.Schema, _ error) {
 	return schema, nil
 }
 
-func (c *session) describeIn(ctx context.Context, st *statement) (schema *arrow.Schema, err error) {
+func (c *Session) describeIn(ctx context.Context, st *statement) (schema *arrow.Schema, err error) {
 	switch {
-	case st.verb == "declare" && st.hasUntypedParameters():
+	case st.Verb == "declare" && st.hasUntypedParameters():
 		var d declaration
-		if d, err = parseDeclaration(st.tokens[1:]); err == nil {
-			_, err = c.describeQuery(ctx, &statement{tokens: d.query, parameters: st.parameters})
+		if d, err = parseDeclaration(st.Tokens[1:]); err == nil {
+			_, err = c.describeQuery(ctx, st.inner(d.query))
 		}
-	case st.writes() && !st.returns && st.hasUntypedParameters():
+	case st.Writes && !st.Returns && st.hasUntypedParameters():
 		err = c.describeWrite(ctx, st)
 	case st.hasRows():
 		schema, err = c.describeQuery(ctx, st)
@@ -239,17 +206,13 @@ func (c *session) describeIn(ctx context.Context, st *statement) (schema *arrow.
 }
 
 // announce sends the description of a result.
-func (c *session) announce(st *statement, schema *arrow.Schema, formats []int16) {
-	fields := make([]pgproto3.FieldDescription, schema.NumFields())
-	st.announced = make([]announcedColumn, len(fields))
-	for i := range fields {
+func (c *Session) announce(st *statement, schema *arrow.Schema, formats []int16) {
+	columns := make([]Column, schema.NumFields())
+	st.announced = make([]announcedColumn, len(columns))
+	for i := range columns {
 		field := schema.Field(i)
-		t := pgtypes.Of(field)
-		fields[i] = pgproto3.FieldDescription{Name: []byte(protocolText(field.Name)), DataTypeOID: t.OID, DataTypeSize: t.Size, TypeModifier: t.Modifier}
-		if isBinary(formats, i) {
-			fields[i].Format = pgproto3.BinaryFormat
-		}
-		st.announced[i] = announcedColumn{name: field.Name, oid: t.OID}
+		columns[i] = Column{Name: field.Name, Type: pgtypes.Of(field), IsBinary: isBinary(formats, i)}
+		st.announced[i] = announcedColumn{name: field.Name, oid: columns[i].Type.OID}
 	}
-	c.wire.send(&pgproto3.RowDescription{Fields: fields})
+	c.client.DescribeRows(columns)
 }

@@ -10,7 +10,7 @@ import (
 type transaction struct {
 	kind      transactionKind
 	hasFailed bool
-	// committed are the settings without those of SET LOCAL.
+	// committed has the settings without the changes of SET LOCAL.
 	committed *settings
 	// savepoints begins with the start of the transaction, which has no name.
 	savepoints []savepoint
@@ -26,7 +26,7 @@ type transactionKind uint8
 
 const (
 	untilSync     transactionKind = iota // or for a query of one statement
-	implicitBlock                        // of a query with several statements
+	implicitBlock                        // a query with several statements
 	explicitBlock                        // after BEGIN
 )
 
@@ -34,22 +34,22 @@ type savepoint struct {
 	name                string
 	settings, committed *settings
 	portals             int64 // how many the session had opened
-	blockWrites         int64 // of the transaction until then
+	blockWrites         int64 // how many statements of the block had written
 }
 
 const maxSavepoints = 1000
 
-func (c *session) savepoint(name string) savepoint {
+func (c *Session) savepoint(name string) savepoint {
 	return savepoint{name: name, settings: c.settings, committed: c.tx.committed, portals: c.portalsOpened, blockWrites: c.tx.blockWrites}
 }
 
-func (c *session) restore(s savepoint) {
+func (c *Session) restore(s savepoint) {
 	c.settings = s.settings
 	c.tx.committed = s.committed
 	c.closePortals(func(p *portal) bool { return p.number > s.portals })
 }
 
-func (c *session) startTransaction() {
+func (c *Session) startTransaction() {
 	clear(c.tx.savepoints)
 	if level := c.settings.values[defaultIsolation]; level != c.settings.values[transactionIsolation] {
 		c.settings, _ = c.settings.with(transactionIsolation, level) // both take the same values
@@ -59,7 +59,7 @@ func (c *session) startTransaction() {
 }
 
 // endTransaction also starts the next one.
-func (c *session) endTransaction(commits bool) {
+func (c *Session) endTransaction(commits bool) {
 	if !commits {
 		c.restore(c.tx.savepoints[0])
 	}
@@ -92,21 +92,22 @@ func (tx *transaction) notRolledBack(to savepoint) error {
 		stays += "; also what a failed statement has stored, as its error says"
 	}
 	// After an error of most other classes, dlt would send the transaction again, and so store its rows twice.
-	return &sqlError{code: "42000", message: "writes cannot be rolled back, so those of this transaction stay (" + stays + ")", hasOutcome: true}
+	return &Error{Code: "42000", Message: "writes cannot be rolled back, so those of this transaction stay (" + stays + ")", hasOutcome: true}
 }
 
-// fail reports an error, and rolls back unless the client must do that.
-func (c *session) fail(err error) {
-	c.sendError("ERROR", toSQLError(err))
+// Fail follows each error of the session's methods. It returns the error for the client, and rolls back unless the client must do that.
+func (c *Session) Fail(err error) *Error {
+	reported := c.WithKeptWrites(ErrorOf(err))
 	if c.tx.kind == explicitBlock {
 		c.tx.hasFailed = true
 	} else {
 		c.endTransaction(false)
 	}
+	return reported
 }
 
 // begin makes the statements since the last Sync part of the block.
-func (c *session) begin(modes tokens) error {
+func (c *Session) begin(modes tokens) error {
 	if c.tx.kind == explicitBlock {
 		c.warn("25001", "there is already a transaction in progress")
 		return c.setModes(modes, "")
@@ -120,41 +121,41 @@ func (c *session) begin(modes tokens) error {
 }
 
 // setModes reads the modes of a transaction. prefix makes them the default ones.
-func (c *session) setModes(t tokens, prefix string) (err error) {
+func (c *Session) setModes(t tokens, prefix string) (err error) {
 	for len(t) > 0 && err == nil {
 		switch {
-		case t.take(","), t.take("deferrable"), t.take("not", "deferrable"):
-		case t.take("read", "only"):
+		case t.Take(","), t.Take("deferrable"), t.Take("not", "deferrable"):
+		case t.Take("read", "only"):
 			err = c.change(prefix+"transaction_read_only", "on", false)
-		case t.take("read", "write"):
+		case t.Take("read", "write"):
 			err = c.change(prefix+"transaction_read_only", "off", false)
-		case t.take("isolation", "level"):
-			level := t.next().value()
+		case t.Take("isolation", "level"):
+			level := t.Next().Value()
 			if level != "serializable" {
-				level += " " + t.next().value()
+				level += " " + t.Next().Value()
 			}
 			err = c.change(prefix+"transaction_isolation", level, false)
 		default:
-			err = t.unexpected()
+			err = t.Unexpected()
 		}
 	}
 	return err
 }
 
 // finish runs COMMIT or ROLLBACK, after its first word.
-func (c *session) finish(t tokens, commits bool) (tag string, _ error) {
-	if !t.take("transaction") {
-		t.take("work")
+func (c *Session) finish(t tokens, commits bool) (tag string, _ error) {
+	if !t.Take("transaction") {
+		t.Take("work")
 	}
-	if !commits && t.take("to") {
+	if !commits && t.Take("to") {
 		return "ROLLBACK", c.leaveSavepoint(t, true)
 	}
-	chains := !t.take("and", "no", "chain") && t.take("and", "chain")
-	if err := t.end(); err != nil {
+	chains := !t.Take("and", "no", "chain") && t.Take("and", "chain")
+	if err := t.End(); err != nil {
 		return "", err
 	}
 	if c.tx.kind != explicitBlock && chains {
-		return "", errorf("25P01", "AND CHAIN can only be used in transaction blocks")
+		return "", Errorf("25P01", "AND CHAIN can only be used in transaction blocks")
 	}
 	if c.tx.kind != explicitBlock {
 		c.warn("25P01", "there is no transaction in progress")
@@ -180,33 +181,33 @@ func (c *session) finish(t tokens, commits bool) (tag string, _ error) {
 	return tag, c.changeAll([]settingChange{{name: "transaction_read_only", value: readOnly}, {name: transactionIsolation, value: level}})
 }
 
-var errNoBlock = errorf("25P01", "savepoints can only be used in transaction blocks")
+var errNoBlock = Errorf("25P01", "savepoints can only be used in transaction blocks")
 
-func (c *session) addSavepoint(t tokens) error {
+func (c *Session) addSavepoint(t tokens) error {
 	switch {
-	case len(t) != 1 || !t[0].isName():
-		return t.unexpected()
+	case len(t) != 1 || !t[0].IsName():
+		return t.Unexpected()
 	case c.tx.kind != explicitBlock:
 		return errNoBlock
-	case len(c.tx.savepoints) > maxSavepoints || len(t[0].text) > maxSettingBytes:
-		return errorf("54000", "a transaction has at most %d savepoints, with names of %d bytes", maxSavepoints, maxSettingBytes)
+	case len(c.tx.savepoints) > maxSavepoints || len(t[0].Text) > maxSettingBytes:
+		return Errorf("54000", "a transaction has at most %d savepoints, with names of %d bytes", maxSavepoints, maxSettingBytes)
 	}
-	c.tx.savepoints = append(c.tx.savepoints, c.savepoint(strings.Clone(t[0].value())))
+	c.tx.savepoints = append(c.tx.savepoints, c.savepoint(strings.Clone(t[0].Value())))
 	return nil
 }
 
 // leaveSavepoint runs RELEASE or ROLLBACK TO, after those words.
-func (c *session) leaveSavepoint(t tokens, rollsBack bool) error {
-	t.take("savepoint")
+func (c *Session) leaveSavepoint(t tokens, rollsBack bool) error {
+	t.Take("savepoint")
 	if len(t) != 1 {
-		return t.unexpected()
+		return t.Unexpected()
 	}
 	b := &c.tx
 	if b.kind != explicitBlock {
 		return errNoBlock
 	}
 	for i, s := range slices.Backward(b.savepoints) {
-		if i == 0 || s.name != t[0].value() {
+		if i == 0 || s.name != t[0].Value() {
 			continue
 		}
 		if err := b.notRolledBack(s); err != nil && rollsBack {
@@ -220,25 +221,28 @@ func (c *session) leaveSavepoint(t tokens, rollsBack bool) error {
 		}
 		return nil
 	}
-	return errorf("3B001", "savepoint %.100q does not exist", t[0].value())
+	return Errorf("3B001", "savepoint %.100q does not exist", t[0].Value())
 }
 
 // checkBlock refuses a statement in a block that has failed, unless it can end that.
-func (c *session) checkBlock(st *statement) error {
-	if !c.tx.hasFailed || slices.Contains([]string{"", "commit", "end", "rollback", "abort"}, st.verb) {
+func (c *Session) checkBlock(st *statement) error {
+	if !c.tx.hasFailed || slices.Contains([]string{"", "commit", "end", "rollback", "abort"}, st.Verb) {
 		return nil
 	}
 	return errAborted
 }
 
 // checkWrite refuses a statement that changes a table, if a client could expect to roll it back.
-func (c *session) checkWrite() error {
+func (c *Session) checkWrite() error {
 	if c.tx.kind == explicitBlock && c.settings.values[autocommitWrites] != "on" {
-		return errorf("25001", "a statement that writes cannot run inside a transaction block, since it cannot be rolled back; use autocommit, "+
+		return Errorf("25001", "a statement that writes cannot run inside a transaction block, since it cannot be rolled back; use autocommit, "+
 			"or let each write take effect at once with SET %s = on, or with the connection option -c %[1]s=on", autocommitWrites)
 	}
 	if c.settings.values["default_transaction_read_only"] == "on" || c.settings.values["transaction_read_only"] == "on" {
-		return errorf("25006", "cannot write in a read-only session")
+		return Errorf("25006", "cannot write in a read-only session")
 	}
 	return c.checkReadsBeforeWrite()
 }
+
+var errRowLocks = Errorf("0A000", "FOR UPDATE and FOR SHARE cannot lock rows for a transaction block; use autocommit, "+
+	"and make the UPDATE depend on the values that you have read")

@@ -21,7 +21,7 @@ import (
 const (
 	noRowStored  = "No row was stored"
 	noRowChanged = "No row was changed"
-	// noneOfTheRows is said once a statement has taken rows, in the form that programs read the number from.
+	// noneOfTheRows ends an error once a statement has taken rows. Programs read the number from it.
 	noneOfTheRows = "Rows stored before that: 0"
 )
 
@@ -35,11 +35,11 @@ type atomicWrite struct {
 	// schema describes the held and staged rows. With hasChanges it is a [changeSchema].
 	schema     *arrow.Schema
 	hasChanges bool
-	// keys is nil if the rows are appended or merged, whatever the table has.
+	// keys makes the write depend on the stored keys. It is nil if the rows are appended or merged, whatever the table has.
 	keys   *keyCheck
 	memory *reservation
 	rows   int64
-	// bytes is the size of all rows, and largestBytes that of the largest batch.
+	// bytes is the size of all rows, and largestBytes the size of the largest batch.
 	bytes, largestBytes int64
 
 	// The rows are held until they are too many for a batch. From then on they are all staged.
@@ -161,7 +161,7 @@ func (w *atomicWrite) flush() error {
 }
 
 func sizeOf(rows arrow.RecordBatch) (size int64) {
-	if m, err := arrowbatch.NewMessage(rows, arrowbatch.None); err == nil { // which copies no values, and counts only those of a slice
+	if m, err := arrowbatch.NewMessage(rows, arrowbatch.None); err == nil { // which copies no values, and counts only a slice's own values
 		return int64(m.Size())
 	}
 	return arrowbatch.MaxBytes

@@ -31,7 +31,7 @@ type noWorker struct{}
 func (noWorker) Acquire(context.Context) error { return nil }
 func (noWorker) Release()                      {}
 
-// Attempt is one try at a statement, with what that holds. It is not safe for concurrent use.
+// Attempt is one try at a statement, with the lock and the memory that the try holds. It is not safe for concurrent use.
 type Attempt struct {
 	service *Service
 	memory  *reservation
@@ -41,7 +41,7 @@ type Attempt struct {
 	batch *batch
 }
 
-// firstAttempt returns one that holds nothing.
+// firstAttempt returns an attempt that holds nothing.
 func (s *Service) firstAttempt() *Attempt {
 	return &Attempt{service: s, memory: &reservation{budgets: s.o.Memory}}
 }

@@ -58,7 +58,7 @@ type selection struct {
 	converter *arrowcast.Converter
 }
 
-// selectionOf returns one without a converter.
+// selectionOf returns a selection whose converter is not set yet.
 func selectionOf(input *arrow.Schema, columns map[string]int) (s selection, _ error) {
 	var fields []arrow.Field
 	for _, name := range slices.Sorted(maps.Keys(columns)) {

@@ -22,15 +22,15 @@ type columnList struct {
 	unenforced []string
 }
 
-// columnDefinition is that of a column or a domain.
+// columnDefinition is the type and the constraints of a column or a domain.
 type columnDefinition struct {
 	name       string
 	declared   sqlType
 	isNotNull  bool
 	hasDefault bool
 	isComputed bool
-	locale     string   // of its collation, or empty for the order of bytes
-	labels     []string // of an enum
+	locale     string   // the locale of its collation, or empty for the order of bytes
+	labels     []string // the labels of an enum
 }
 
 // parseItem reads a column, or a constraint of the table.
@@ -129,7 +129,7 @@ func (l *columnList) leaveOut(p *parser, constraint string) {
 
 var byteOrder = regexp.MustCompile(`^(?i:c|c\..*|posix|default|ucs_basic|pg_c_utf8|pg_unicode_fast)$`)
 
-// collation reads the name of one, and returns its locale.
+// collation reads the name of a collation, and returns its locale.
 func (p *parser) collation() string {
 	path := p.path(2)
 	locale := strings.TrimSuffix(path[len(path)-1].text, "-x-icu")
@@ -247,7 +247,7 @@ func (c columnDefinition) declaredText(difference caveat) arrowcast.Declared {
 		d.Type = fmt.Sprintf("%s(%d)", t.name, max(t.precision, 1))
 	case t.name == "json", t.name == "jsonb": // both keep their text
 		d.Type = "json"
-	case t.name == "uuid" && t.isArray: // whose elements keep their spelling, unlike those of a capture
+	case t.name == "uuid" && t.isArray: // whose elements keep their spelling, unlike the UUIDs of a capture
 		d.Type = "uuid[]"
 	case difference == asText, c.locale != "" && (t.name == "text" || t.name == "varchar"):
 	default:

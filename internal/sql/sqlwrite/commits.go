@@ -43,7 +43,7 @@ func (c *commits) enter(caller context.Context) (_ context.Context, leave func()
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(caller))
 	forgetNode := context.AfterFunc(c.cutOff, func() { cancel(tableservice.ErrShutdown) })
 	forgetCaller := context.AfterFunc(caller, func() {
-		_ = backoff.Sleep(ctx, canceledWait) // which leave ends
+		_ = backoff.Sleep(ctx, canceledWait) // leave ends this wait
 		cancel(context.Cause(caller))
 	})
 	return ctx, func() {

@@ -44,7 +44,7 @@ func (c constant) inZone(zone *time.Location) constant {
 	return c
 }
 
-// bitLiteral is the type of B'101'. It is not that of a cast to bit, which cuts its value.
+// bitLiteral is the type of B'101'. It is not the type of a cast to bit, which cuts its value.
 const bitLiteral = "bit string"
 
 var elementEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)

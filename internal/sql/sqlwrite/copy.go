@@ -23,8 +23,8 @@ type Copy struct {
 	IsBinary bool
 	// HasHeader skips the first row. With MatchesHeader, that must have the names of the columns.
 	HasHeader, MatchesHeader bool
-	// ForceNull has the columns in which the format's text for a null is one also in quotes, and ForceNotNull those in which it is
-	// none without quotes. Each is empty, or the statement's list in parentheses.
+	// In the columns of ForceNull, the format's text for a null means a null also in quotes. In those of ForceNotNull, it never means
+	// a null. Each is empty, or the statement's list in parentheses.
 	ForceNull, ForceNotNull string
 	// Begin returns the data. It is called once the statement has been checked.
 	Begin func(columns int) io.Reader

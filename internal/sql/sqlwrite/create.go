@@ -75,7 +75,7 @@ func NewUnfinishedNames(node int32) *UnfinishedNames {
 	return &UnfinishedNames{node: node, process: rand.Uint32()}
 }
 
-// nodeMark is in the names of this node's unfinished tables, and processMark in those of this process.
+// nodeMark is in the names of this node's unfinished tables, and processMark in the names of this process's.
 func (u *UnfinishedNames) nodeMark() string    { return fmt.Sprintf("%s%d_", unfinishedMark, u.node) }
 func (u *UnfinishedNames) processMark() string { return fmt.Sprintf("%s%08x", u.nodeMark(), u.process) }
 
@@ -141,7 +141,7 @@ func (s *Service) dropUnfinished(ctx context.Context, t *tablecatalog.Table) err
 // DropAbandoned removes the unfinished tables of this node's earlier processes, and the temporary tables of sessions that have ended.
 // It is a reconciler's function.
 func (s *Service) DropAbandoned(ctx context.Context, view *meta.State) error {
-	if node, _ := view.Node(s.o.NodeID); node.Epoch > s.o.NodeEpoch() { // another process's tables may be those of its successor
+	if node, _ := view.Node(s.o.NodeID); node.Epoch > s.o.NodeEpoch() { // this process was replaced, so the other tables may belong to its successor
 		return nil
 	}
 	if err := s.dropEndedTemporary(ctx, view); err != nil || s.isTidy.Load() {

@@ -18,11 +18,11 @@ import (
 type Session struct {
 	// SearchPath has the databases that are searched before the default one. The first that is not temporary gets new tables.
 	SearchPath []string
-	// Zone is that of the times without an offset.
+	// Zone is the time zone of the times without an offset.
 	Zone *time.Location
 	// Parameters are the values of $1, $2 and so on.
 	Parameters []pgtypes.Value
-	// Types are those that the connection has declared. Only a client of PostgreSQL needs them.
+	// Types has the domains and other types that the connection has declared. Only a client of PostgreSQL needs them.
 	Types *UserTypes
 	// SkipsConstraints accepts the rules that tables do not keep, such as UNIQUE, with a warning.
 	SkipsConstraints bool
@@ -116,15 +116,12 @@ func Parse(text string, isPostgres bool) *Direct {
 	return &d
 }
 
-// CheckDefinition returns the mistake in the text of a CREATE or ALTER of a client of PostgreSQL, and nil for other statements.
-func CheckDefinition(text string) error {
-	if p := newParser(text, true); !p.is("create", "alter") {
+// Mistake returns the error that the statement's text alone will cause when it runs, or nil. It may be called on nil.
+func (d *Direct) Mistake() error {
+	if d == nil {
 		return nil
 	}
-	if d := Parse(text, true); d != nil {
-		return d.err
-	}
-	return nil
+	return d.err
 }
 
 // hasQueryOrSuccessor reports whether a statement creates a table or view AS a query, or another follows it.

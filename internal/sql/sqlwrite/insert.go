@@ -98,7 +98,7 @@ func parseInsertion(p *parser) *Direct {
 	return d
 }
 
-// rows reads those of VALUES. Each is valid until the next.
+// rows reads the rows of VALUES. Each is valid until the next.
 func (p *parser) rows() iter.Seq[[]constant] {
 	return func(yield func([]constant) bool) {
 		var row []constant

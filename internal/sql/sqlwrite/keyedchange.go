@@ -23,7 +23,7 @@ type keyedChange struct {
 	assignedColumns []string
 	// states has each key by its encoding.
 	states map[string]*keyState
-	// rows counts the given rows, and done those of the finished slices.
+	// rows counts the given rows, and done the given rows of the finished slices.
 	rows, done int64
 	sliceKeys  int64
 	// counts has the number of changed rows for each set of parameters.

@@ -39,7 +39,7 @@ type load struct {
 	// giveUp, if set, cancels the statement. It is stopped at the commit.
 	giveUp *time.Timer
 
-	// stage sets the others.
+	// stage sets the fields from here to plainBytes.
 	staged     *tablecatalog.Table
 	hasChanges bool
 	precheck   *tableservice.Precheck
@@ -228,7 +228,7 @@ func (l *load) commit(rows int64) error {
 
 // checkSpace refuses a load whose second copy does not fit on the disk. After the commit, the target would be left with a part of it.
 func (l *load) checkSpace() error {
-	const maxWALBytes = 256 << 20 // of rows that are in the WAL while they are uploaded
+	const maxWALBytes = 256 << 20 // the most rows that are in the WAL while they are uploaded
 	tables := l.service.o.Tables
 	if !tables.Writes.ChecksSpace() {
 		return nil

@@ -166,7 +166,7 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// appendAlone is [Service.appendLoad] without a statement. These take turns, and do not wait for the memory of statements, which
+// appendAlone is [Service.appendLoad] without a statement. Such calls take turns, and do not wait for the memory of statements, which
 // may be waiting for them.
 func (s *Service) appendAlone(ctx context.Context, name string) error {
 	if err := s.resumed.Acquire(ctx, 1); err != nil {
@@ -267,7 +267,7 @@ func (s *Service) endReplacedLoad(ctx context.Context, l tablecatalog.Load) erro
 	return s.stopLoad(ctx, l, successor, errors.New("the table was rebuilt before it had all rows"))
 }
 
-// stoppedLoads returns those of which a table has a part.
+// stoppedLoads returns the stopped loads whose rows a table has in part.
 func (s *Service) stoppedLoads(t *tablecatalog.Table) []tablecatalog.Load {
 	return slices.DeleteFunc(tablecatalog.Loads(s.o.Meta.View()), func(l tablecatalog.Load) bool { return !l.IsStopped || !isTargetOrCopy(t, l) })
 }
@@ -323,7 +323,7 @@ func (s *Service) commit(ctx context.Context, change *tablecatalog.Change) error
 	return s.o.Catalog.Commit(ctx, change)
 }
 
-// statements has those of this process that have a load, by the name of its staged table. The zero value is ready for concurrent use.
+// statements has this process's running statements, by the names of their loads. The zero value is ready for concurrent use.
 type statements struct {
 	mu     sync.Mutex
 	byName map[string]runningStatement

@@ -84,7 +84,7 @@ func (l *load) lockUntil(waiting context.Context) error {
 		if err != nil || record.Locked != 0 {
 			return err
 		}
-		record.NodeEpoch = s.o.NodeEpoch() // the metadata may have that of a successor
+		record.NodeEpoch = s.o.NodeEpoch() // the metadata may already have the epoch of a process that has replaced this one
 		change := &tablecatalog.Change{}
 		change.Expect(t)
 		change.Lock(&record, t.ID)

@@ -21,7 +21,7 @@ import (
 const (
 	// appendedBytes is how much is read before it is written, which waits for the object store.
 	appendedBytes = 8 << 20
-	// These are how many buckets are written at once. Those of a primary-key table take much memory.
+	// The number of buckets that are written at once. A write to a primary-key bucket takes much memory.
 	appendedLogs, appendedKeyedBuckets = 256, 16
 	// turnRows is how many consecutive rows go to one bucket of a log without a bucket key. Unfinished loads depend on it.
 	turnRows = 16384
@@ -33,14 +33,14 @@ type logAppend struct {
 	service       *Service
 	table, source *tablecatalog.Table
 	converter     *arrowcast.Converter
-	// staged is the argument of [Service.readLog].
+	// staged says which rows of the log to append; see [Service.readLog].
 	staged stagedRows
-	// buckets is how many take turns if the table has no bucket key. It must be the same in each attempt, although the table can get more.
+	// buckets is the number of buckets that take turns if the table has no bucket key. It must be the same in each attempt, although the table can get more.
 	buckets int32
-	// hasChanges and lock are those of a load.
+	// A load sets hasChanges if its rows have a [changeSchema], and lock to the name under which it has locked the table.
 	hasChanges bool
 	lock       string
-	// admit may be nil.
+	// admit, unless it is nil, returns when some rows may be stored.
 	admit func(context.Context, arrow.RecordBatch) error
 }
 
@@ -58,7 +58,7 @@ func (c logAppend) run(ctx context.Context) error {
 	})
 }
 
-// stagedRows are those of one statement in a staged table.
+// stagedRows is the range of offsets that one statement has in a staged table.
 type stagedRows struct{ first, count int64 }
 
 // readLog passes on the rows of a log with one bucket in large batches, with the offset of the first. If staged has any, it reads
@@ -200,7 +200,7 @@ func (c logAppend) writeBucket(ctx context.Context, to routing.Target, rows arro
 	return nil
 }
 
-// send cuts rows into the batches that any writer would store. Its result is that of AppendSourced.
+// send cuts rows into the batches that any writer would store. It returns what AppendSourced does.
 func (c logAppend) send(ctx context.Context, to routing.Target, rows arrow.RecordBatch, offsets []int64) (*arrowbatch.Source, error) {
 	rows, changes := splitChanges(rows, c.hasChanges)
 	messages, err := routing.New(c.table.Options).Split(rows, rows.Schema())

@@ -125,7 +125,7 @@ type reservingReader struct {
 	flush func() error
 	// rowBytes is what was read since the caller last set it to 0.
 	rowBytes int64
-	// err is that of flush. The caller must not go on after it.
+	// err is the error of flush. The caller must not go on after it.
 	err error
 
 	waited   time.Duration // since the memory was reserved

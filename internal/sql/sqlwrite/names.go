@@ -12,7 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// name is that of a schema, table or column in a statement.
+// name is how a statement names a schema, table or column.
 type name struct {
 	text     string
 	isQuoted bool
@@ -22,12 +22,12 @@ func (n name) matches(stored string) bool {
 	return n.text == stored || (!n.isQuoted && strings.EqualFold(n.text, stored))
 }
 
-// tableName has a table's name, after that of its schema if the statement gives one.
+// tableName has a table's name, after the name of its schema if the statement gives one.
 type tableName []name
 
 func (t tableName) table() name { return t[len(t)-1] }
 
-// schemas returns those in which the table is looked for.
+// schemas returns the schemas in which the table is looked for.
 func (t tableName) schemas(session Session) (schemas []name) {
 	if len(t) > 1 {
 		return t[:1]

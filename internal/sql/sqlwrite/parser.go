@@ -10,7 +10,7 @@ import (
 // After the first error it is at the end, so callers need to check only once.
 type parser struct {
 	kind sqllex.Kind
-	text string // of the current token; empty at the end
+	text string // the current token's text; empty at the end
 	rest string
 	// isPostgres puts the names without quotes into lower case.
 	isPostgres bool
@@ -185,7 +185,7 @@ func (p *parser) names() []name {
 	return names
 }
 
-// path reads a name of at most some parts, which may follow that of the catalog.
+// path reads a name of at most some parts, which may follow the catalog's name.
 func (p *parser) path(parts int) []name {
 	path := list(p, ".", p.name)
 	if len(path) == parts+1 && path[0].matches("tidemark") {

@@ -31,7 +31,7 @@ const (
 	noGrants = "GRANT has no effect; 'tidemark acl' gives rights"
 )
 
-// absentObjects are those whose CREATE, ALTER and DROP are skipped.
+// absentObjects are the kinds of objects whose CREATE, ALTER and DROP are skipped.
 var absentObjects = []string{"sequence", "index", "extension", "function", "procedure", "aggregate", "trigger", "statistics"}
 
 // parseSkipped reads a statement of a client of PostgreSQL. It returns nil for one that is not skipped.

@@ -12,7 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// tableCreation is CREATE TABLE with columns. Like those of the other definitions, its parser begins after the command's words.
+// tableCreation is CREATE TABLE with columns. As with the other definitions, its parser begins after the command's words.
 type tableCreation struct {
 	table       tableName
 	ifNotExists bool

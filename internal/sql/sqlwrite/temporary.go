@@ -29,7 +29,7 @@ func (s *Service) OpenTemporary(session *auth.Session) (*TemporaryTables, error)
 	return &TemporaryTables{Database: database, Owner: session.WithTemporary(database), service: s}, nil
 }
 
-// Names returns those of the tables, without the database.
+// Names returns the names of the tables, without the database.
 func (t *TemporaryTables) Names() []string {
 	names := t.service.o.Catalog.Names(t.Database)
 	for i, full := range names {

@@ -21,7 +21,7 @@ type sqlType struct {
 	hasFields        bool // an interval is cut to some, as in DAY TO HOUR
 }
 
-// A numeric without a precision gets these.
+// The precision and scale of a numeric that declares none.
 const maxPrecision, defaultScale = 38, 9
 
 var typeAliases = map[string]string{
@@ -115,7 +115,7 @@ func typeOfOID(oid uint32) sqlType {
 
 func (t sqlType) isUnboundedNumeric() bool { return t.name == "numeric" && t.modifiers == 0 }
 
-// textTypes are those of PostgreSQL and its common extensions that tables lack.
+// textTypes names the types of PostgreSQL and its common extensions that tables lack, and store as text.
 var textTypes = []string{
 	otherType, "money", "inet", "cidr", "macaddr", "macaddr8", "xml", "tsvector", "tsquery", "bit", "varbit", "timetz", "name", "pg_lsn", "jsonpath",
 	"regclass", "regtype", "point", "line", "lseg", "box", "path", "polygon", "circle", "int4range", "int8range", "numrange", "daterange", "tsrange",

@@ -106,7 +106,7 @@ func TestFlightSQLFailsACallForInfoThatTheServerLacks(t *testing.T) {
 	var server flightsql.BaseServer
 	require.NoError(t, server.RegisterSqlInfo(flightsql.SqlInfoFlightSqlServerName, "name"))
 	_, _, err := server.DoGetSqlInfo(t.Context(), &flightpb.CommandGetSqlInfo{Info: []uint32{uint32(flightsql.SqlInfoFlightSqlServerVersion)}})
-	require.Error(t, err, "remove DoGetSqlInfo from sqlserver")
+	require.Error(t, err, "remove DoGetSqlInfo from sqlhandler")
 }
 
 func TestParquetLacksTheLegacyCodecLZ4(t *testing.T) {

@@ -1,4 +1,4 @@
-"""A request to a SQL worker from a session of the PostgreSQL listener, whose package pgserver describes it."""
+"""A request to a SQL worker from a session of the PostgreSQL listener, whose package sqlsession describes it."""
 
 import json
 from collections.abc import Iterator, Mapping

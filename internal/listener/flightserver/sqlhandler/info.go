@@ -1,4 +1,4 @@
-package sqlserver
+package sqlhandler
 
 import (
 	"context"
@@ -143,11 +143,11 @@ func sqlInfo(version string, hasWorkers bool) map[flightsql.SqlInfo]any {
 }
 
 // DoGetSqlInfo leaves out the entries that the server does not have, for which the library would fail the call.
-func (s *Server) DoGetSqlInfo(ctx context.Context, request flightsql.GetSqlInfo) (*arrow.Schema, <-chan flight.StreamChunk, error) {
+func (h *Handler) DoGetSqlInfo(ctx context.Context, request flightsql.GetSqlInfo) (*arrow.Schema, <-chan flight.StreamChunk, error) {
 	asked := slices.Compact(slices.Sorted(slices.Values(request.GetInfo())))
-	known := slices.DeleteFunc(asked, func(id uint32) bool { return s.info[flightsql.SqlInfo(id)] == nil })
+	known := slices.DeleteFunc(asked, func(id uint32) bool { return h.info[flightsql.SqlInfo(id)] == nil })
 	if len(known) == 0 && len(request.GetInfo()) > 0 {
 		return newListing(schema_ref.SqlInfo).result()
 	}
-	return s.BaseServer.DoGetSqlInfo(ctx, &flightpb.CommandGetSqlInfo{Info: known})
+	return h.BaseServer.DoGetSqlInfo(ctx, &flightpb.CommandGetSqlInfo{Info: known})
 }

@@ -1,4 +1,4 @@
-package sqlsession
+package pgserver
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlsession"
 )
 
 const (
@@ -24,7 +26,7 @@ const (
 )
 
 // start negotiates TLS, logs the client in and applies its settings.
-func (c *session) start() error {
+func (c *connection) start() error {
 	w := &c.wire
 	ctx, cancel := context.WithTimeout(c.life, loginTimeout)
 	defer cancel()
@@ -53,29 +55,35 @@ func (c *session) start() error {
 	if !keepOpen() {
 		return ctx.Err()
 	}
-	if err := c.connection.grow(c.life, connectionBytes, connectionWait, errTooManyConnections); err != nil {
+	if err := c.ownMemory.Grow(c.life, connectionBytes, connectionWait, errTooManyConnections); err != nil {
 		return err
 	}
 	w.newDecoder(maxMessageBytes)
 	w.send(&pgproto3.AuthenticationOk{})
-	if err := c.applyStartup(startup.Parameters); err != nil {
+	if replication := startup.Parameters["replication"]; replication != "" && replication != "false" {
+		return sqlsession.Errorf("0A000", "there is no replication; read a table's changelog over Kafka or Flight")
+	}
+	login := sqlsession.Login{
+		Identity: c.identity, User: startup.Parameters["user"], Host: auth.HostOf(w.socket.RemoteAddr()).String(),
+		Settings: settingsOf(startup.Parameters), SecretBytes: 4,
+	}
+	if c.identity != nil {
+		login.User = c.identity.UserName()
+	}
+	if version == pgproto3.ProtocolVersion32 {
+		login.SecretBytes = 32
+	}
+	if c.session, err = c.server.o.Sessions.Open(c.life, c, login); err != nil {
 		return err
 	}
-	secretBytes := 4
-	if version == pgproto3.ProtocolVersion32 {
-		secretBytes = 32
-	}
-	c.startTransaction()
-	now := time.Now()
-	c.activity.row = activityRow{User: c.user, Host: auth.HostOf(w.socket.RemoteAddr()).String(), Connected: now, Changed: now, State: "idle"}
-	c.server.o.Sessions.add(c, secretBytes)
-	w.send(&c.key)
+	id, secret := c.session.Key()
+	w.send(&pgproto3.BackendKeyData{ProcessID: id, SecretKey: secret})
 	return c.ready()
 }
 
 // negotiate returns the startup message, and sets the identity that the connection proves by itself. It serves a request to
 // cancel, which libpq sends without TLS, and then returns io.EOF.
-func (c *session) negotiate() (*pgproto3.StartupMessage, error) {
+func (c *connection) negotiate() (*pgproto3.StartupMessage, error) {
 	w, gate := &c.wire, c.server.o.Gate
 	isEncrypted := false
 	for range 3 { // a client may ask for GSSAPI, and then for TLS
@@ -86,14 +94,14 @@ func (c *session) negotiate() (*pgproto3.StartupMessage, error) {
 		_, wantsTLS := message.(*pgproto3.SSLRequest)
 		switch message := message.(type) {
 		case *pgproto3.CancelRequest:
-			c.server.o.Sessions.cancel(message)
+			c.server.o.Sessions.Cancel(message.ProcessID, message.SecretKey)
 			return nil, io.EOF
 		case *pgproto3.StartupMessage:
 			if !isEncrypted {
 				c.identity, err = gate.Unencrypted(w.socket.RemoteAddr())
 			}
 			if err != nil {
-				return nil, errorf("28000", "this listener needs TLS: connect with sslmode=require or verify-full")
+				return nil, sqlsession.Errorf("28000", "this listener needs TLS: connect with sslmode=require or verify-full")
 			}
 			return message, nil
 		}
@@ -115,7 +123,7 @@ func (c *session) negotiate() (*pgproto3.StartupMessage, error) {
 			isEncrypted = true
 		}
 	}
-	return nil, errorf("08P01", "expected a startup message")
+	return nil, sqlsession.Errorf("08P01", "expected a startup message")
 }
 
 // receiveStartup takes any minor version of the protocol, unlike the library. The message has the version that the client asked for.
@@ -127,7 +135,7 @@ func (w *wire) receiveStartup() (pgproto3.FrontendMessage, error) {
 	}
 	size := binary.BigEndian.Uint32(header[:])
 	if size < 8 || size > maxBytes {
-		return nil, errorf("08P01", "invalid length of startup packet: %d", size)
+		return nil, sqlsession.Errorf("08P01", "invalid length of startup packet: %d", size)
 	}
 	packet := append(header[:], make([]byte, size-4)...)
 	if _, err := io.ReadFull(w.reader, packet[4:]); err != nil {
@@ -143,12 +151,12 @@ func (w *wire) receiveStartup() (pgproto3.FrontendMessage, error) {
 		startup.ProtocolVersion = version
 		return &startup, err
 	default:
-		return nil, errorf("0A000", "unsupported frontend protocol %d.%d: the server supports 3.0 to 3.2", version>>16, uint16(version))
+		return nil, sqlsession.Errorf("0A000", "unsupported frontend protocol %d.%d: the server supports 3.0 to 3.2", version>>16, uint16(version))
 	}
 }
 
-// logIn asks for a password, unless the listener takes none or the user is that of the client's certificate.
-func (c *session) logIn(ctx context.Context, user string) (err error) {
+// logIn asks for a password, unless the listener takes none or the client's certificate names the user.
+func (c *connection) logIn(ctx context.Context, user string) (err error) {
 	w, gate := &c.wire, c.server.o.Gate
 	if gate.Protocol().SASL() && (c.identity == auth.Nobody() || c.identity.UserName() != user) {
 		w.send(&pgproto3.AuthenticationCleartextPassword{})
@@ -161,50 +169,37 @@ func (c *session) logIn(ctx context.Context, user string) (err error) {
 		}
 		password, ok := message.(*pgproto3.PasswordMessage)
 		if !ok {
-			return errorf("08P01", "expected a password")
+			return sqlsession.Errorf("08P01", "expected a password")
 		}
 		c.identity, err = gate.AuthenticatePassword(ctx, w.socket.RemoteAddr(), user, password.Password)
 	} else {
 		c.identity, err = gate.Authenticate(ctx, c.identity, w.socket.RemoteAddr(), "")
 	}
 	if errors.Is(err, auth.ErrUnavailable) {
-		return errorf("57P03", "%v", err)
+		return sqlsession.Errorf("57P03", "%v", err)
 	}
 	if err != nil {
-		return errorf("28P01", "password authentication failed: %v", err)
-	}
-	c.user = user
-	if c.identity != nil {
-		c.user = c.identity.UserName()
+		return sqlsession.Errorf("28P01", "password authentication failed: %v", err)
 	}
 	return nil
 }
 
-// applyStartup takes the settings of the startup message. Any database will do, since psql sends the user's name by default.
-func (c *session) applyStartup(parameters map[string]string) (err error) {
-	if replication := parameters["replication"]; replication != "" && replication != "false" {
-		return errorf("0A000", "there is no replication; read a table's changelog over Kafka or Flight")
-	}
-	c.settings = defaultSettings(c.user, &c.server.o)
-	const escapedSpace = "\x00"
-	for option := range strings.FieldsSeq(strings.ReplaceAll(parameters["options"], `\ `, escapedSpace)) {
-		option = strings.TrimPrefix(strings.TrimPrefix(option, "-c"), "--")
-		if option == "" {
-			continue
+// settingsOf yields the settings of a startup message. Any database will do, since psql sends the user's name by default.
+func settingsOf(parameters map[string]string) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		const escapedSpace = "\x00"
+		for option := range strings.FieldsSeq(strings.ReplaceAll(parameters["options"], `\ `, escapedSpace)) {
+			option = strings.TrimPrefix(strings.TrimPrefix(option, "-c"), "--")
+			name, value, _ := strings.Cut(strings.ReplaceAll(option, escapedSpace, " "), "=")
+			if option != "" && !yield(strings.ReplaceAll(name, "-", "_"), value) {
+				return
+			}
 		}
-		name, value, _ := strings.Cut(strings.ReplaceAll(option, escapedSpace, " "), "=")
-		if c.settings, err = c.settings.with(strings.ReplaceAll(name, "-", "_"), value); err != nil {
-			return err
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(parameters)) {
-		if name == "user" || name == "database" || name == "options" || name == "replication" {
-			continue
-		}
-		if c.settings, err = c.settings.with(name, parameters[name]); err != nil {
-			return err
+		for _, name := range slices.Sorted(maps.Keys(parameters)) {
+			isSetting := !slices.Contains([]string{"user", "database", "options", "replication"}, name)
+			if isSetting && !yield(name, parameters[name]) {
+				return
+			}
 		}
 	}
-	c.initial = c.settings
-	return nil
 }

@@ -1,4 +1,4 @@
-package sqlserver
+package sqlhandler
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 )
 
 // OpenIngest creates or replaces the table of a bulk ingest as its command says, and returns the writer of its rows.
-func (s *Server) OpenIngest(
+func (h *Handler) OpenIngest(
 	ctx context.Context, command *flightpb.CommandStatementIngest, schema *arrow.Schema, options tableservice.WriterOptions,
 ) (*tableservice.Writer, error) {
 	switch {
@@ -28,33 +28,33 @@ func (s *Server) OpenIngest(
 		return nil, tableservice.Errorf(tableservice.NotFound, "the only catalog is %q", sqlquery.Catalog)
 	}
 	name := tableName(command.Schema, command.Table)
-	if err := s.prepareTable(ctx, name, schema, command.TableDefinitionOptions); err != nil {
+	if err := h.prepareTable(ctx, name, schema, command.TableDefinitionOptions); err != nil {
 		return nil, err
 	}
-	return s.tables.Writes.OpenWriter(ctx, flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{name}}, schema, options)
+	return h.tables.Writes.OpenWriter(ctx, flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{name}}, schema, options)
 }
 
-// DraftOf returns the table that [Server.OpenIngest] would create where none is, or nil.
-func (s *Server) DraftOf(ctx context.Context, command *flightpb.CommandStatementIngest, schema *arrow.Schema) (*tableservice.Draft, error) {
+// DraftOf returns the table that [Handler.OpenIngest] would create where none is, or nil.
+func (h *Handler) DraftOf(ctx context.Context, command *flightpb.CommandStatementIngest, schema *arrow.Schema) (*tableservice.Draft, error) {
 	if command.TableDefinitionOptions.GetIfNotExist() != flightsql.TableDefinitionOptionsTableNotExistOptionCreate {
 		return nil, nil
 	}
 	named := protocol.Named{Name: tableName(command.Schema, command.Table)}
-	if _, err := s.tables.Catalog.Definition(ctx, named); !isNotFound(err) {
+	if _, err := h.tables.Catalog.Definition(ctx, named); !isNotFound(err) {
 		return nil, err
 	}
-	return s.tables.Writes.OpenDraft(ctx, protocol.CreateTable{Named: named, Schema: protocol.Schema{Schema: schema}}, schema)
+	return h.tables.Writes.OpenDraft(ctx, protocol.CreateTable{Named: named, Schema: protocol.Schema{Schema: schema}}, schema)
 }
 
-func (s *Server) prepareTable(ctx context.Context, name string, schema *arrow.Schema, mode *flightsql.TableDefinitionOptions) error {
+func (h *Handler) prepareTable(ctx context.Context, name string, schema *arrow.Schema, mode *flightsql.TableDefinitionOptions) error {
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()
 	definition := protocol.CreateTable{Name: name, Schema: protocol.Schema{Schema: schema}}
 	appends := mode.GetIfExists() == flightsql.TableDefinitionOptionsTableExistsOptionAppend
-	_, err := s.tables.Catalog.Definition(ctx, definition.Named)
+	_, err := h.tables.Catalog.Definition(ctx, definition.Named)
 	switch {
 	case isNotFound(err) && mode.GetIfNotExist() == flightsql.TableDefinitionOptionsTableNotExistOptionCreate:
-		_, err = s.tables.DDL.CreateTable(ctx, definition)
+		_, err = h.tables.DDL.CreateTable(ctx, definition)
 		if err != nil && appends && tableservice.KindOf(err) == tableservice.Exists { // by a concurrent ingest
 			return nil
 		}
@@ -62,7 +62,7 @@ func (s *Server) prepareTable(ctx context.Context, name string, schema *arrow.Sc
 	case err != nil || appends:
 		return err
 	case mode.GetIfExists() == flightsql.TableDefinitionOptionsTableExistsOptionReplace:
-		return s.tables.DDL.ReplaceTable(ctx, name, schema)
+		return h.tables.DDL.ReplaceTable(ctx, name, schema)
 	}
 	return tableservice.Errorf(tableservice.Exists, "table %q already exists; ingest with the mode append or replace", name)
 }

@@ -1,4 +1,4 @@
-package sqlsession
+package pgserver
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlsession"
 )
 
 var copyFormats = []sqlrows.Format{{Delimiter: '\t', Null: `\N`}, {IsCSV: true, Delimiter: ',', Quote: '"', Escape: '"'}}
@@ -25,7 +26,7 @@ func FuzzCopyData(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for i, format := range copyFormats {
+		for _, format := range copyFormats {
 			reader := sqlrows.NewReader(bytes.NewReader(data), format, 3)
 			for row, err := reader.Next(); err == nil; row, err = reader.Next() {
 				require.True(t, utf8.Valid(bytes.Join(row, []byte(" "))))
@@ -33,7 +34,7 @@ func FuzzCopyData(f *testing.F) {
 			if !utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0 {
 				continue
 			}
-			writer := copyFormat{name: []string{"text", "csv"}[i], delimiter: format.Delimiter, quote: '"', escape: '"', null: format.Null}
+			writer := copyWriter{CopyFormat: sqlsession.CopyFormat{Format: format}}
 			line := writer.appendValue(append([]byte(format.Null), format.Delimiter), data, false)
 			row, err := sqlrows.NewReader(iotest.OneByteReader(bytes.NewReader(line)), format, 2).Next()
 			require.NoError(t, err)

@@ -1,4 +1,4 @@
-package sqlserver
+package sqlhandler
 
 import (
 	"context"
@@ -93,12 +93,12 @@ func (t sqlType) row() []any {
 }
 
 // GetFlightInfoXdbcTypeInfo implements [flightsql.Server].
-func (*Server) GetFlightInfoXdbcTypeInfo(_ context.Context, _ flightsql.GetXdbcTypeInfo, d descriptor) (*flight.FlightInfo, error) {
+func (*Handler) GetFlightInfoXdbcTypeInfo(_ context.Context, _ flightsql.GetXdbcTypeInfo, d descriptor) (*flight.FlightInfo, error) {
 	return listingInfo(d, schema_ref.XdbcTypeInfo)
 }
 
 // DoGetXdbcTypeInfo implements [flightsql.Server].
-func (*Server) DoGetXdbcTypeInfo(_ context.Context, request flightsql.GetXdbcTypeInfo) (*arrow.Schema, chunks, error) {
+func (*Handler) DoGetXdbcTypeInfo(_ context.Context, request flightsql.GetXdbcTypeInfo) (*arrow.Schema, chunks, error) {
 	l := newListing(schema_ref.XdbcTypeInfo)
 	for _, t := range sqlTypes {
 		if code := request.GetDataType(); code == nil || *code == int32(t.code) {

@@ -1,4 +1,4 @@
-package sqlsession
+package pgserver
 
 import (
 	"bufio"
@@ -31,7 +31,7 @@ const (
 
 var errDisconnected = errors.New("the client has disconnected")
 
-// wire is the connection of a session. Only interrupt may be called by another goroutine.
+// wire is the socket of a connection, with its buffers. Only interrupt may be called by another goroutine.
 type wire struct {
 	socket net.Conn
 	conn   net.Conn // the socket, or TLS over it
@@ -41,7 +41,7 @@ type wire struct {
 	frame        io.LimitedReader
 	out          []byte
 	writeTimeout time.Duration
-	err          error // of the first write that failed
+	err          error // from the first write that failed
 
 	mu            sync.Mutex // guards the fields below, and orders changes of the deadlines
 	isInterrupted bool

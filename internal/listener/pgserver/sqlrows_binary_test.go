@@ -1,4 +1,4 @@
-package sqlsession
+package pgserver
 
 import (
 	"bytes"

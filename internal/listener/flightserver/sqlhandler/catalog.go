@@ -1,4 +1,4 @@
-package sqlserver
+package sqlhandler
 
 import (
 	"cmp"
@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -59,40 +60,40 @@ func isOurs(catalog *string) bool {
 }
 
 // GetFlightInfoCatalogs implements [flightsql.Server].
-func (*Server) GetFlightInfoCatalogs(_ context.Context, d descriptor) (*flight.FlightInfo, error) {
+func (*Handler) GetFlightInfoCatalogs(_ context.Context, d descriptor) (*flight.FlightInfo, error) {
 	return listingInfo(d, schema_ref.Catalogs)
 }
 
 // DoGetCatalogs implements [flightsql.Server].
-func (*Server) DoGetCatalogs(context.Context) (*arrow.Schema, chunks, error) {
+func (*Handler) DoGetCatalogs(context.Context) (*arrow.Schema, chunks, error) {
 	l := newListing(schema_ref.Catalogs)
 	l.add(sqlquery.Catalog)
 	return l.result()
 }
 
 // GetFlightInfoTableTypes implements [flightsql.Server].
-func (*Server) GetFlightInfoTableTypes(_ context.Context, d descriptor) (*flight.FlightInfo, error) {
+func (*Handler) GetFlightInfoTableTypes(_ context.Context, d descriptor) (*flight.FlightInfo, error) {
 	return listingInfo(d, schema_ref.TableTypes)
 }
 
 // DoGetTableTypes lists the types that the caller's tables can have.
-func (s *Server) DoGetTableTypes(ctx context.Context) (*arrow.Schema, chunks, error) {
+func (h *Handler) DoGetTableTypes(ctx context.Context) (*arrow.Schema, chunks, error) {
 	l := newListing(schema_ref.TableTypes)
 	l.add(tableType)
-	if len(s.tables.Catalog.PlainViewNames(ctx, "")) > 0 {
+	if len(h.tables.Catalog.PlainViewNames(ctx, "")) > 0 {
 		l.add(viewType)
 	}
 	return l.result()
 }
 
 // GetFlightInfoSchemas implements [flightsql.Server].
-func (*Server) GetFlightInfoSchemas(_ context.Context, _ flightsql.GetDBSchemas, d descriptor) (*flight.FlightInfo, error) {
+func (*Handler) GetFlightInfoSchemas(_ context.Context, _ flightsql.GetDBSchemas, d descriptor) (*flight.FlightInfo, error) {
 	return listingInfo(d, schema_ref.DBSchemas)
 }
 
 // DoGetDBSchemas lists the databases that the caller may see.
-func (s *Server) DoGetDBSchemas(ctx context.Context, request flightsql.GetDBSchemas) (*arrow.Schema, chunks, error) {
-	databases, err := s.databases(ctx, request)
+func (h *Handler) DoGetDBSchemas(ctx context.Context, request flightsql.GetDBSchemas) (*arrow.Schema, chunks, error) {
+	databases, err := h.databases(ctx, request)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -103,12 +104,12 @@ func (s *Server) DoGetDBSchemas(ctx context.Context, request flightsql.GetDBSche
 	return l.result()
 }
 
-func (s *Server) databases(ctx context.Context, request flightsql.GetDBSchemas) ([]string, error) {
+func (h *Handler) databases(ctx context.Context, request flightsql.GetDBSchemas) ([]string, error) {
 	matches, err := namePattern(request.GetDBSchemaFilterPattern())
 	if err != nil || !isOurs(request.GetCatalog()) {
 		return nil, err
 	}
-	all, err := s.tables.Catalog.ListDatabases(ctx)
+	all, err := h.tables.Catalog.ListDatabases(ctx)
 	slices.Sort(all.Names)
 	return slices.DeleteFunc(all.Names, func(name string) bool { return !matches(name) }), err
 }
@@ -121,21 +122,21 @@ func tablesSchema(request flightsql.GetTables) *arrow.Schema {
 }
 
 // GetFlightInfoTables implements [flightsql.Server].
-func (*Server) GetFlightInfoTables(_ context.Context, request flightsql.GetTables, d descriptor) (*flight.FlightInfo, error) {
+func (*Handler) GetFlightInfoTables(_ context.Context, request flightsql.GetTables, d descriptor) (*flight.FlightInfo, error) {
 	return listingInfo(d, tablesSchema(request))
 }
 
 // DoGetTables lists the tables, plain views and topics that the caller may describe.
-func (s *Server) DoGetTables(ctx context.Context, request flightsql.GetTables) (*arrow.Schema, chunks, error) {
+func (h *Handler) DoGetTables(ctx context.Context, request flightsql.GetTables) (*arrow.Schema, chunks, error) {
 	l := newListing(tablesSchema(request))
-	names, err := s.tableNames(ctx, request)
+	names, err := h.tableNames(ctx, request)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, name := range names {
 		database, table := protocol.SplitName(name)
 		kind := askedTableType(request.GetTableTypes(), tableType)
-		view := s.tables.Catalog.PlainView(ctx, name)
+		view := h.tables.Catalog.PlainView(ctx, name)
 		if view != nil {
 			kind = askedTableType(request.GetTableTypes(), viewType)
 		}
@@ -146,45 +147,45 @@ func (s *Server) DoGetTables(ctx context.Context, request flightsql.GetTables) (
 			l.add(sqlquery.Catalog, database, table, kind)
 			continue
 		}
-		schema, err := s.shownSchema(ctx, name, view)
+		schema, err := h.shownSchema(ctx, name, view)
 		if isNotFound(err) { // dropped meanwhile
 			continue
 		}
 		if err != nil {
 			return nil, nil, err
 		}
-		l.add(sqlquery.Catalog, database, table, kind, arrowbatch.EncodeSchema(withSQLTypes(announced(ctx, clientTypes(ctx, schema)))))
+		l.add(sqlquery.Catalog, database, table, kind, arrowbatch.EncodeSchema(withSQLTypes(sqlserver.ClientSchema(ctx, schema))))
 	}
 	return l.result()
 }
 
-// shownSchema returns the columns of a plain view, or if that is nil, those of the table with a name that are not hidden.
-func (s *Server) shownSchema(ctx context.Context, name string, view *tablecatalog.PlainView) (*arrow.Schema, error) {
+// shownSchema returns the columns of a plain view, or if view is nil, the visible columns of the table with a name.
+func (h *Handler) shownSchema(ctx context.Context, name string, view *tablecatalog.PlainView) (*arrow.Schema, error) {
 	if view != nil {
 		return view.Schema.Schema, nil
 	}
-	schema, err := s.schemaOf(ctx, name)
+	schema, err := h.schemaOf(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	return s.tables.Feeds.SQLColumns(name).Shown(schema), nil
+	return h.tables.Feeds.SQLColumns(name).Shown(schema), nil
 }
 
-func (s *Server) tableNames(ctx context.Context, request flightsql.GetTables) (names []string, _ error) {
+func (h *Handler) tableNames(ctx context.Context, request flightsql.GetTables) (names []string, _ error) {
 	matches, err := namePattern(request.GetTableNameFilterPattern())
 	if err != nil {
 		return nil, err
 	}
-	databases, err := s.databases(ctx, request)
+	databases, err := h.databases(ctx, request)
 	if err != nil {
 		return nil, err
 	}
 	for _, database := range databases {
-		listed, err := s.tables.Catalog.ListTables(ctx, flightrpc.ListTables{Database: database})
+		listed, err := h.tables.Catalog.ListTables(ctx, flightrpc.ListTables{Database: database})
 		if err != nil && !isNotFound(err) {
 			return nil, err
 		}
-		listed.Names = append(listed.Names, s.tables.Catalog.PlainViewNames(ctx, database)...)
+		listed.Names = append(listed.Names, h.tables.Catalog.PlainViewNames(ctx, database)...)
 		for _, name := range slices.Sorted(slices.Values(listed.Names)) {
 			isHidden := slices.Contains(listed.SourceDropped, name) || slices.Contains(listed.Internal, name)
 			if _, table := protocol.SplitName(name); matches(table) && !isHidden {
@@ -200,14 +201,14 @@ func isNotFound(err error) bool {
 }
 
 // GetFlightInfoPrimaryKeys implements [flightsql.Server].
-func (*Server) GetFlightInfoPrimaryKeys(_ context.Context, _ flightsql.TableRef, d descriptor) (*flight.FlightInfo, error) {
+func (*Handler) GetFlightInfoPrimaryKeys(_ context.Context, _ flightsql.TableRef, d descriptor) (*flight.FlightInfo, error) {
 	return listingInfo(d, schema_ref.PrimaryKeys)
 }
 
 // DoGetPrimaryKeys implements [flightsql.Server]. An unknown table has none.
-func (s *Server) DoGetPrimaryKeys(ctx context.Context, ref flightsql.TableRef) (*arrow.Schema, chunks, error) {
+func (h *Handler) DoGetPrimaryKeys(ctx context.Context, ref flightsql.TableRef) (*arrow.Schema, chunks, error) {
 	l := newListing(schema_ref.PrimaryKeys)
-	t, err := s.tables.Catalog.Definition(ctx, protocol.Named{Name: tableName(ref.DBSchema, ref.Table)})
+	t, err := h.tables.Catalog.Definition(ctx, protocol.Named{Name: tableName(ref.DBSchema, ref.Table)})
 	if isNotFound(err) || !isOurs(ref.Catalog) {
 		return l.result()
 	}
@@ -215,7 +216,7 @@ func (s *Server) DoGetPrimaryKeys(ctx context.Context, ref flightsql.TableRef) (
 		return nil, nil, err
 	}
 	database, table := protocol.SplitName(t.Name)
-	for i, column := range s.tables.Feeds.SQLColumns(t.Name).ShownKey(t.Options.PrimaryKey) {
+	for i, column := range h.tables.Feeds.SQLColumns(t.Name).ShownKey(t.Options.PrimaryKey) {
 		l.add(sqlquery.Catalog, database, table, column, int32(i+1), nil)
 	}
 	return l.result()
@@ -230,31 +231,39 @@ func tableName(database *string, table string) string {
 }
 
 // GetFlightInfoImportedKeys implements [flightsql.Server]. There are no foreign keys.
-func (*Server) GetFlightInfoImportedKeys(_ context.Context, _ flightsql.TableRef, d descriptor) (*flight.FlightInfo, error) {
+func (*Handler) GetFlightInfoImportedKeys(_ context.Context, _ flightsql.TableRef, d descriptor) (*flight.FlightInfo, error) {
 	return listingInfo(d, schema_ref.ImportedKeys)
 }
 
 // DoGetImportedKeys implements [flightsql.Server].
-func (*Server) DoGetImportedKeys(context.Context, flightsql.TableRef) (*arrow.Schema, chunks, error) {
+func (*Handler) DoGetImportedKeys(context.Context, flightsql.TableRef) (*arrow.Schema, chunks, error) {
 	return newListing(schema_ref.ImportedKeys).result()
 }
 
 // GetFlightInfoExportedKeys implements [flightsql.Server].
-func (*Server) GetFlightInfoExportedKeys(_ context.Context, _ flightsql.TableRef, d descriptor) (*flight.FlightInfo, error) {
+func (*Handler) GetFlightInfoExportedKeys(_ context.Context, _ flightsql.TableRef, d descriptor) (*flight.FlightInfo, error) {
 	return listingInfo(d, schema_ref.ExportedKeys)
 }
 
 // DoGetExportedKeys implements [flightsql.Server].
-func (*Server) DoGetExportedKeys(context.Context, flightsql.TableRef) (*arrow.Schema, chunks, error) {
+func (*Handler) DoGetExportedKeys(context.Context, flightsql.TableRef) (*arrow.Schema, chunks, error) {
 	return newListing(schema_ref.ExportedKeys).result()
 }
 
 // GetFlightInfoCrossReference implements [flightsql.Server].
-func (*Server) GetFlightInfoCrossReference(_ context.Context, _ flightsql.CrossTableRef, d descriptor) (*flight.FlightInfo, error) {
+func (*Handler) GetFlightInfoCrossReference(_ context.Context, _ flightsql.CrossTableRef, d descriptor) (*flight.FlightInfo, error) {
 	return listingInfo(d, schema_ref.CrossReference)
 }
 
 // DoGetCrossReference implements [flightsql.Server].
-func (*Server) DoGetCrossReference(context.Context, flightsql.CrossTableRef) (*arrow.Schema, chunks, error) {
+func (*Handler) DoGetCrossReference(context.Context, flightsql.CrossTableRef) (*arrow.Schema, chunks, error) {
 	return newListing(schema_ref.CrossReference).result()
+}
+
+func (h *Handler) schemaOf(ctx context.Context, name string) (*arrow.Schema, error) {
+	t, err := h.tables.Catalog.Definition(ctx, protocol.Named{Name: name})
+	if err != nil {
+		return nil, err
+	}
+	return t.Schema(), nil
 }

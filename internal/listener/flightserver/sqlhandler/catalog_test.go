@@ -1,4 +1,4 @@
-package sqlserver
+package sqlhandler
 
 import (
 	"cmp"
@@ -46,7 +46,7 @@ func (r typeRequest) GetDataType() *int32 { return r.code }
 
 func TestTypesAreListedInOrderAndByCode(t *testing.T) {
 	names := func(code *int32) (names []string) {
-		schema, batches, err := new(Server).DoGetXdbcTypeInfo(t.Context(), typeRequest{code})
+		schema, batches, err := new(Handler).DoGetXdbcTypeInfo(t.Context(), typeRequest{code})
 		require.NoError(t, err)
 		for batch := range batches {
 			for i, f := range schema.Fields() {

@@ -7,10 +7,10 @@ import (
 )
 
 func TestTheIDOfASessionFindsNoneOnAnotherNode(t *testing.T) {
-	var one, other Sessions
-	c := &session{}
+	one, other := New(Options{}), New(Options{})
+	c := &Session{}
 	one.add(c, 4)
-	other.add(&session{}, 4)
-	require.Same(t, c, one.find(c.key.ProcessID))
-	require.Nil(t, other.find(c.key.ProcessID))
+	other.add(&Session{}, 4)
+	require.Same(t, c, one.find(c.id))
+	require.Nil(t, other.find(c.id))
 }
