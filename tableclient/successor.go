@@ -27,9 +27,14 @@ func IsReplaced(err error) bool {
 	return s.Code() == codes.FailedPrecondition && strings.HasPrefix(s.Message(), protocol.TableReplaced)
 }
 
+// isRefusedBySwap reports whether a call has ended at a batch that a rebuild kept out of its bucket. It has stored no later one either.
+func isRefusedBySwap(err error) bool {
+	return IsReplaced(err) || flightrpc.HasReason(err, flightrpc.ReasonSealed)
+}
+
 // errOtherTable explains why the name of a known table now has another.
 func errOtherTable(known, now *protocol.Table) error {
-	if _, rebuilt := routing.RenamesSince(now.Predecessors, known.ID); rebuilt {
+	if routing.LineageOf(now).HasReplaced(routing.LineageOf(known).Identity) {
 		return plain(status.Errorf(codes.FailedPrecondition, "%stable %q was rebuilt, and its offsets begin again", protocol.TableReplaced, known.Name))
 	}
 	return plain(status.Errorf(codes.NotFound, "table %s was dropped and created again, or another table was given its name", known.Name))
@@ -49,7 +54,7 @@ func (w *Writer) isReplaced() bool {
 		return true
 	}
 	if table, err := w.describe(); err == nil {
-		_, w.replaced = routing.RenamesSince(table.Predecessors, w.table.ID)
+		w.replaced = routing.LineageOf(table.Table).HasReplaced(routing.LineageOf(w.table).Identity)
 	}
 	return w.replaced
 }
@@ -138,7 +143,7 @@ func (w *Writer) bindToSuccessor() (routing.Renames, error) {
 	if err != nil {
 		return nil, err
 	}
-	renames, follows := routing.RenamesSince(table.Predecessors, w.table.ID)
+	renames, follows := routing.LineageOf(table.Table).RenamesSince(routing.LineageOf(w.table).Identity)
 	if !follows {
 		return nil, errOtherTable(w.table, table.Table)
 	}

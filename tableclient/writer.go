@@ -467,7 +467,7 @@ func (w *Writer) attempt(b *bucketWriter, n int) error {
 				continue
 			}
 			b.abandoned = true
-			if status.Code(err) != codes.NotFound {
+			if status.Code(err) != codes.NotFound && !isRefusedBySwap(err) {
 				b.uncertain = max(b.uncertain, b.sent)
 			}
 			w.client.forget(b.bucket)

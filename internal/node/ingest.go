@@ -40,5 +40,6 @@ func (n *listenerStage) openRebuilds(actions map[string]flightserver.Action) {
 		flightrpc.ActionDescribeRebuild: flightserver.NewAction("Get the state of a table's rebuild: {name, table_id}", s.Describe),
 		flightrpc.ActionCancelRebuild:   flightserver.NewAction("End a rebuild before its swap: {name, table_id}", s.Cancel),
 		flightrpc.ActionDrainWrites:     flightserver.NewAction("Wait for this node's writes before another node's swap: {table}", s.DrainWrites),
+		flightrpc.ActionIsReading:       flightserver.NewAction("Tell another node whether a query reads an old table: {table}", s.IsReading),
 	})
 }

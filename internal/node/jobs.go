@@ -1,10 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
+	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/job/capture"
 	"github.com/tidemark-io/tidemark/internal/job/ingest"
 	"github.com/tidemark-io/tidemark/internal/job/jobs"
@@ -33,7 +35,8 @@ func (n *jobStage) newTableJobs() {
 	}
 	n.rebuilds = rebuild.New(rebuild.Options{
 		Env: env, MemoryBytes: n.memory.Bytes(memplan.Rebuilds), Pool: n.memory.Pool(), Store: n.streams.RetryingBucket, SortDir: sortDir,
-		MayExpire: n.clock.MayExpire, IsHeld: n.holds().jobs.KeepsReplaced,
+		MayExpire: n.clock.MayExpire, IsHeld: n.holds().jobs.KeepsReplaced, Recovery: n.streams, Disk: n.storeDisk(),
+		Grace: cmp.Or(c.Streams.GCGrace, stream.DefaultConfig().GCGrace),
 	})
 	n.ingestions = ingest.New(ingest.Options{
 		Env: env, Rebuilds: n.rebuilds, Schemas: n.schemas.Restricted(registryapi.Sees), MemoryBytes: n.memory.Bytes(memplan.Ingestion),
@@ -50,6 +53,17 @@ func (n *jobStage) newTableJobs() {
 	names := sqlwrite.NewUnfinishedNames(c.NodeID)
 	n.views = view.New(view.Options{Env: env, Rebuilds: n.rebuilds, Captures: n.captures, SQL: workers, UnfinishedName: names.New})
 	n.newSQL(workers, names)
+}
+
+// storeDisk returns nil unless the store is on the data directory's disk.
+func (n *jobStage) storeDisk() *rebuild.Disk {
+	check := n.checkStoreSpace()
+	if check == nil {
+		return nil
+	}
+	return &rebuild.Disk{
+		ReserveBytes: n.partitions.Disk().Reserve, Check: func(bytes int64) error { return check(0, bytes) }, EraseGarbage: n.tablets.EraseGarbage,
+	}
 }
 
 // runJobs keeps the workers of a kind of job in step with the metadata, until the node closes.

@@ -69,6 +69,24 @@ class RebuildTest(ServerTest):
             stored = self.db.table(name).to_arrow().sort_by("id").to_pydict()
             self.assertEqual(stored, {"id": [0, 1, 2, 3, 4], "area": ["1", "1", "2", "3", "4"], "n": [1] * 5})
 
+    def test_a_write_goes_on_after_more_statements_than_its_table_lists(self) -> None:
+        self.db.write(self.name, {"n": list(range(20))})
+        schema = pa.schema({"n": pa.int64()})
+        with self.db.follow(self.name, timeout=120) as follower:
+            next(follower)
+            position = follower.position
+
+        def batches() -> Iterator[pa.RecordBatch]:
+            yield pa.record_batch([[100]], schema=schema)
+            for n in range(20):
+                self.db.sql(f"delete from {self.name} where n = {n}")
+            yield pa.record_batch([[101]], schema=schema)
+
+        self.assertEqual(self.db.write(self.name, pa.RecordBatchReader.from_batches(schema, batches())), 2)
+        self.assertEqual(self.db.table(self.name).to_arrow()["n"].to_pylist(), [100, 101])
+        with self.assertRaises(tidemark.ReplacedError):
+            self.db.follow(self.name, start=position)
+
     def test_no_write_beside_rebuilds_is_lost_or_doubled(self) -> None:
         self.db.write(self.name, {"id": list(range(20)), "n": [0] * 20}, primary_key="id", aggregates={"n": "sum"})
         ended = threading.Event()

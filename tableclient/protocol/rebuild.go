@@ -108,6 +108,8 @@ type RebuildCheck struct {
 // Predecessor is a table that a rebuild has replaced.
 type Predecessor struct {
 	ID uint64 `json:"id"`
+	// Generation is its [Table.Generation], or 0 if a release before 0.12.0 has replaced it.
+	Generation int64 `json:"generation,omitempty"`
 	// SwappedMs is in ms since 1970.
 	SwappedMs int64 `json:"swapped_ms"`
 	// Renamed maps the names of its columns to those that they got in its successor.

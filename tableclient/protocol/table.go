@@ -135,7 +135,12 @@ type Table struct {
 	Schemas []Schema `json:"schemas"`
 	// Buckets is ordered by partition and bucket number.
 	Buckets []Placement `json:"buckets"`
-	// Predecessors are the latest tables that rebuilds have replaced under this name, the oldest first.
+	// Lineage is the same for all tables that rebuilds have put in each other's place. Generation numbers those from 1.
+	// Both are 0 for a topic, and from a server before release 0.12.0.
+	Lineage    uint64 `json:"lineage,omitempty"`
+	Generation int64  `json:"generation,omitempty"`
+	// Predecessors are tables that rebuilds have replaced under this name, the oldest first. They include the last 16, those that still
+	// exist, and those whose columns were renamed.
 	Predecessors []Predecessor `json:"predecessors,omitempty"`
 }
 

@@ -116,7 +116,22 @@ func (s *Sorter) endRun(toDisk bool) error {
 			return err
 		}
 	}
+	return s.addRun(content)
+}
+
+func (s *Sorter) addRun(content io.Reader) error {
 	return s.advance(&run{reader: s2.NewReader(content, s2.ReaderMaxBlockSize(runBlockBytes))})
+}
+
+func newRunWriter(to io.Writer) *s2.Writer {
+	return s2.NewWriter(to, s2.WriterBlockSize(runBlockBytes), s2.WriterConcurrency(1))
+}
+
+func appendRecord(to []byte, r Record) []byte {
+	to = binary.LittleEndian.AppendUint64(to, uint64(r.Number))
+	to = binary.LittleEndian.AppendUint32(to, uint32(len(r.Key)))
+	to = binary.LittleEndian.AppendUint32(to, uint32(len(r.Value)))
+	return append(append(to, r.Key...), r.Value...)
 }
 
 func (s *Sorter) compare(a, b entry) int {
@@ -131,17 +146,15 @@ func (s *Sorter) encodeRun() ([]byte, error) {
 	entries := s.pending
 	slices.SortFunc(entries, s.compare)
 	var encoded bytes.Buffer
-	w := s2.NewWriter(&encoded, s2.WriterBlockSize(runBlockBytes), s2.WriterConcurrency(1))
+	w := newRunWriter(&encoded)
 	var record []byte
 	for i, e := range entries {
 		if i+1 < len(entries) && s.compare(e, entries[i+1]) == 0 {
 			entries[i+1].number = s.Combine(e.number, entries[i+1].number)
 			continue
 		}
-		record = binary.LittleEndian.AppendUint64(record[:0], uint64(e.number))
-		record = binary.LittleEndian.AppendUint32(record, e.keyBytes)
-		record = binary.LittleEndian.AppendUint32(record, e.valueBytes)
-		record = append(record, s.data[e.start:][:e.keyBytes+e.valueBytes]...)
+		data := s.data[e.start:][:e.keyBytes+e.valueBytes]
+		record = appendRecord(record[:0], Record{Key: data[:e.keyBytes], Value: data[e.keyBytes:], Number: e.number})
 		if _, err := w.Write(record); err != nil {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package extsort
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -51,4 +52,31 @@ func TestASortLeavesRoomOnTheDiskAndNoFile(t *testing.T) {
 	files, err := os.ReadDir(s.Dir)
 	require.NoError(t, err)
 	require.Empty(t, files)
+}
+
+func TestGroupsAreReadInOrderAndIndependently(t *testing.T) {
+	t.Parallel()
+	for _, dir := range []string{"", t.TempDir()} {
+		s := Sorter{Dir: dir, MemoryBytes: 16 << 10, ReserveBytes: 1}
+		t.Cleanup(s.Close)
+		const records = 6000
+		keyOf := func(n int) []byte { return fmt.Appendf(nil, "%c%05d", 'a'+n%3, n) }
+		for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(records) {
+			require.NoError(t, s.Add(Record{Key: keyOf(n), Value: []byte(strconv.Itoa(n * n)), Number: int64(n)}))
+		}
+		require.NoError(t, s.Finish())
+		groups, err := s.Groups(1)
+		require.NoError(t, err)
+		opened := map[string]*Sorter{}
+		for prefix, g := range groups {
+			opened[prefix], err = g.Open()
+			require.NoError(t, err)
+		}
+		for n := range records {
+			got, err := opened[string(keyOf(n)[:1])].Next()
+			require.NoError(t, err)
+			require.Equal(t, Record{Key: keyOf(n), Value: []byte(strconv.Itoa(n * n)), Number: int64(n)}, got)
+		}
+		require.True(t, opened["a"].IsDone())
+	}
 }

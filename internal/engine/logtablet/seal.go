@@ -14,6 +14,8 @@ type Final struct {
 	Sources []arrowbatch.Source
 	// UnsourcedEnd is the end of [Summary.Unsourced].
 	UnsourcedEnd int64
+	// LastBatches has the first offset of each writer's last batch, by the writer's id without its epoch.
+	LastBatches map[int64]int64
 }
 
 // CheckUnsealed returns [ErrSealed] while the tablet takes no new batches.
@@ -28,6 +30,10 @@ func (t *Tablet) CheckUnsealed() error {
 func (t *Tablet) Final(ctx context.Context) (Final, error) {
 	t.mu.Lock()
 	final := Final{End: t.LogEnd(), Sources: restoreSources(t.saveSourcesLocked()), UnsourcedEnd: t.unsourced.To}
+	final.LastBatches = map[int64]int64{}
+	for id, w := range t.writers {
+		final.LastBatches[id] = w.newest().base
+	}
 	durable := t.pending(final.End)
 	t.mu.Unlock()
 	if err := durable.Wait(ctx); err != nil {
@@ -43,7 +49,13 @@ func StoredFinal(store Store, key string, end int64) (Final, bool) {
 	}
 	value, _ := store.Get(key)
 	s, err := decodeSnapshot(value)
-	return Final{End: end, Sources: restoreSources(s.Sources), UnsourcedEnd: s.Unsourced.To}, err == nil && s.Offset == end && s.Pieces == 0
+	final := Final{End: end, Sources: restoreSources(s.Sources), UnsourcedEnd: s.Unsourced.To, LastBatches: map[int64]int64{}}
+	for _, w := range s.Writers {
+		for _, batch := range w.Batches {
+			final.LastBatches[producerOf(w.ID)] = batch[1]
+		}
+	}
+	return final, err == nil && s.Offset == end && s.Pieces == 0
 }
 
 func restoreSources(saved []savedSource) (sources []arrowbatch.Source) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/replay"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -32,6 +33,9 @@ type definition struct {
 	// with its number modulo Buckets, also after the table has grown: a record must always go to the same one.
 	TableID meta.TableID `json:"table_id,omitempty"`
 	Buckets int32        `json:"buckets,omitempty"`
+	// Lineage and Generation complete the table's identity. Releases before 0.12.0 drop them.
+	Lineage    uint64 `json:"lineage,omitempty"`
+	Generation int64  `json:"generation,omitempty"`
 
 	// Flexible is the opposite of Strict. Release 0.3.0 wrote neither, and its ingestions keep the strict rules.
 	Flexible bool `json:"flexible,omitempty"`
@@ -98,6 +102,12 @@ func (d *definition) progressKey() string { return tablecatalog.SourceKey(d.Sour
 func (d *definition) bindTo(t *tablecatalog.Table) {
 	d.TableID = t.ID
 	d.Buckets = t.Buckets
+	d.Lineage = t.Identity().Lineage
+	d.Generation = t.Identity().Generation
+}
+
+func (d *definition) tableIdentity() routing.Identity {
+	return routing.Identity{ID: uint64(d.TableID), Lineage: d.Lineage, Generation: d.Generation}
 }
 
 // bindToExisting is bindTo for a table that others may have written to.

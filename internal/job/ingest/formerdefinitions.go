@@ -96,29 +96,13 @@ func (st *starter) succeed(ctx context.Context, d, previous *definition, start [
 	if !found {
 		return nil
 	}
-	if st.isCopyOf(d.TableID, retired.TableID) { // it was rebuilt while there was no ingestion to follow it
+	t, err := st.o.Catalog.ByID(d.TableID)
+	if err == nil && t.Lineage().IsCopyOf(retired.tableIdentity()) { // it was rebuilt while there was no ingestion to follow it
 		retired.TableID = d.TableID
 	}
 	d.inherit(retired, start)
 	st.inheritUnresolved(ctx, d, retired, start)
 	return []string{d.retiredKey()}
-}
-
-// isCopyOf reports whether rebuilds have copied the rows of an earlier table into one.
-func (st *starter) isCopyOf(id, earlier meta.TableID) bool {
-	t, err := st.o.Catalog.ByID(id)
-	if err != nil {
-		return false
-	}
-	for _, p := range slices.Backward(t.Lifecycle.Predecessors) {
-		if p.Source == 0 {
-			return false
-		}
-		if p.ID == uint64(earlier) {
-			return true
-		}
-	}
-	return false
 }
 
 // inherit keeps what a replay needs of the definition before a start at some positions.

@@ -167,7 +167,7 @@ func keyAdvice(table *tablecatalog.Table, fields []string, source []convert.Sour
 // events from before that again.
 func isFormerKey(table *tablecatalog.Table, fields []string) bool {
 	return slices.ContainsFunc(table.Lifecycle.Predecessors, func(p protocol.Predecessor) bool {
-		renames, _ := routing.RenamesSince(table.Lifecycle.Predecessors, p.ID)
+		renames, _ := table.Lineage().RenamesSince(routing.Identity{ID: p.ID})
 		return slices.Equal(renames.Names(fields), table.Options.PrimaryKey)
 	})
 }

@@ -53,7 +53,7 @@ func (ds *definitions) followTable(d *definition) *definition {
 	if err != nil {
 		return nil
 	}
-	renames, follows := routing.RenamesSince(successor.Lifecycle.Predecessors, uint64(d.TableID))
+	renames, follows := successor.Lineage().RenamesSince(d.tableIdentity())
 	if !follows {
 		return nil
 	}

@@ -43,6 +43,8 @@ type attempt struct {
 	waiting     atomic.Pointer[string]
 	// copied has the keys of the partitions that are copied, if the swap moves the others.
 	copied map[string]bool
+	// updates is nil unless a statement updates rows.
+	updates *updates
 	// leftOut is set by the loader's finish.
 	leftOut int64
 	// copiedMs is when the latest pass of a copy began, in ms since 1970. It has all earlier changes.
@@ -61,7 +63,7 @@ func (w *worker) try(ctx context.Context) error {
 	if err := a.claim(ctx); err != nil {
 		return err
 	}
-	err := a.run(ctx)
+	err := a.stopIfDiskIsFull(a.run(ctx))
 	if err != nil && ctx.Err() == nil && !errors.Is(err, errSchemaChanged) {
 		a.wait(describeFailure(err))
 		a.report(ctx)
@@ -103,9 +105,6 @@ func (a *attempt) claim(ctx context.Context) (err error) {
 }
 
 func (a *attempt) run(ctx context.Context) (err error) {
-	if err := a.expectStatement(&tablecatalog.Change{}); err != nil { // saves a copy that could not be swapped
-		return err
-	}
 	if err := a.service.loadCondition(ctx, a.record); err != nil {
 		return err
 	}
@@ -116,6 +115,13 @@ func (a *attempt) run(ctx context.Context) (err error) {
 	if a.copied, err = a.findCopied(ctx); err != nil {
 		return err
 	}
+	if err := a.checkSpace(ctx); err != nil {
+		return err
+	}
+	if a.updates, err = a.sortUpdates(ctx); err != nil {
+		return err
+	}
+	defer a.updates.close()
 	if a.record.Refill != nil {
 		a.loader = newRefiller(a)
 	} else {

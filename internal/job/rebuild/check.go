@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -45,7 +46,7 @@ func (s *Service) CheckRefill(ctx context.Context, body protocol.RebuildTable, r
 	if result.Rows, err = s.countRows(ctx, old); err != nil {
 		return nil, err
 	}
-	if result.Bytes, err = s.estimateBytes(ctx, old); err != nil {
+	if result.Bytes, err = s.estimateBytes(ctx, old, bucketsOf(old)); err != nil {
 		return nil, err
 	}
 	if refill != nil {
@@ -172,12 +173,12 @@ func (c *partitionCount) add(rows arrow.RecordBatch) error {
 	return err
 }
 
-// estimateBytes takes the new table to be as large as the old one. Rows that only the lake has are in a log again at first.
-func (s *Service) estimateBytes(ctx context.Context, old *tablecatalog.Table) (int64, error) {
+// estimateBytes takes the copy of some buckets to be as large as they are. Rows that only the lake has are in a log again at first.
+func (s *Service) estimateBytes(ctx context.Context, old *tablecatalog.Table, buckets iter.Seq[bucket]) (int64, error) {
 	var logs atomic.Int64
 	calls, asking := errgroup.WithContext(ctx)
 	calls.SetLimit(concurrentCalls)
-	for b := range bucketsOf(old) {
+	for b := range buckets {
 		calls.Go(func() error {
 			state, err := s.o.Tables.Buckets.BucketState(asking, tableservice.WireBucket(b.id))
 			if err != nil && !s.isGone(asking, b, err) {

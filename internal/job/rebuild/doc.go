@@ -29,8 +29,9 @@
 //
 // # Locks
 //
-// No lock in memory orders these steps. Nodes exclude each other by the phase and by conditional commands. The two mutexes of the
-// package guard what the concurrent copies of one attempt share: the set of touched keys, and the calls of observers.
+// No lock in memory orders these steps. Nodes exclude each other by the phase and by conditional commands. Two mutexes of the
+// package guard what the concurrent copies of one attempt share: the set of touched keys, and the calls of observers. A third lets one
+// caller at a time free disk space. None is taken under another.
 //
 // # Example: a writer during the swap
 //
@@ -41,6 +42,10 @@
 //  5. The writer describes the table again, and sends batch 8 to the new one. Each row is there once.
 //
 // If the rebuild's node dies in step 2, the next attempt ends the pause, the old table takes batch 8, and the swap is tried again.
+//
+// # Statements
+//
+// [Service.RunStatement] is a rebuild that ends with its caller, and runs on its node. Its swap discards the old tables of earlier ones.
 //
 // # Refills
 //

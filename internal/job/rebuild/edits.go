@@ -63,7 +63,7 @@ func (a *attempt) inheritedEdit(old *tablecatalog.Table, sealed *sealedTable) ta
 		return ""
 	case sealed.hasClientWrites:
 		return tablecatalog.Written
-	case a.leftOut > 0 && !keepsAsIngestionDoes:
+	case a.leftOut > 0 && !keepsAsIngestionDoes, a.updates != nil:
 		return tablecatalog.LeftOut
 	}
 	return old.Lifecycle.Edit

@@ -92,7 +92,17 @@ func (l *logCopy) write(ctx context.Context, toRows *transform, c logChunk) erro
 		origins = appendOrigins(origins, first, batch.rows.NumRows())
 	}
 	all := numberedRows{rows: arrowbatch.Concatenate(parts[0].Schema(), parts), origins: origins}
-	matching, err := a.convertAndWrite(ctx, toRows, all, func(row int64) string { return origins[row].from.nameOffset(origins[row].number) })
+	var matching []int32
+	var first int32
+	err := a.updates.apply(all, func(part numberedRows) error {
+		name := func(row int64) string { return part.origins[row].from.nameOffset(part.origins[row].number) }
+		positions, err := a.convertAndWrite(ctx, toRows, part, name)
+		for _, at := range positions {
+			matching = append(matching, first+at)
+		}
+		first += int32(len(part.origins))
+		return err
+	})
 	if err != nil {
 		return err
 	}

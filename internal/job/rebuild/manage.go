@@ -115,7 +115,7 @@ func runningError(t *tablecatalog.Table) error {
 		"table %q is being rebuilt; 'tidemark table rebuild %[1]s --status' shows how far that is, and --cancel ends it", t.Name)
 }
 
-// commitStart stores a rebuild's first record and its staged table, with the expectations, drops and deletes that staging already has.
+// commitStart stores a rebuild's first record and its staged table, with the expectations and changes that staging already has.
 func (s *Service) commitStart(ctx context.Context, old *tablecatalog.Table, r *record, staging *tablecatalog.Change) (*protocol.Rebuild, error) {
 	p, err := s.stage(staging, r, old)
 	if err != nil {
@@ -133,7 +133,7 @@ func (s *Service) commitStart(ctx context.Context, old *tablecatalog.Table, r *r
 	change.Command.Drop = staging.Command.Drop
 	change.Command.Delete = staging.Command.Delete
 	change.Command.Create = staging.Command.Create
-	change.Command.Put = append(change.Command.Put, jobrecord.Put(r.statusKey(), status{}))
+	change.Command.Put = slices.Concat(change.Command.Put, staging.Command.Put, []meta.PutKv{jobrecord.Put(r.statusKey(), status{})})
 	change.SetPhase(old, tablecatalog.Copying)
 	s.o.Audit(ctx, "rebuild table", old.Name, "")
 	if r.HasWhere {
@@ -221,7 +221,7 @@ func (s *Service) find(t *tablecatalog.Table, id uint64) (*record, error) {
 	return nil, tableservice.Errorf(tableservice.NotFound, "table %q has no running or recent rebuild", t.Name)
 }
 
-// Describe returns the state of a rebuild. Only those who may read the table get reasons and findings.
+// Describe returns the state of a rebuild, which is done only once a recovery would keep its swap. Only those who may read the table get reasons and findings.
 func (s *Service) Describe(ctx context.Context, body flightrpc.OnRebuild) (*protocol.Rebuild, error) {
 	t, err := s.table(ctx, body.Name, auth.Describe)
 	if err != nil {
@@ -230,6 +230,12 @@ func (s *Service) Describe(ctx context.Context, body flightrpc.OnRebuild) (*prot
 	r, err := s.find(t, body.TableID)
 	if err != nil {
 		return nil, err
+	}
+	if r.State == protocol.RebuildDone && !s.isSwapSaved(ctx, t) {
+		return &protocol.Rebuild{
+			Name: r.Name, TableID: uint64(r.Table), State: protocol.RebuildRunning, StartedMs: r.StartedMs, Done: r.Rows, Total: r.Rows,
+			Reason: "the tables are swapped, but the object store has yet to record that",
+		}, nil
 	}
 	result, err := s.describe(ctx, t.Name, r)
 	if err == nil && r.HasFindings && s.mayRead(ctx, t.Name) {

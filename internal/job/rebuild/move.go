@@ -22,10 +22,13 @@ func (a *attempt) findCopied(ctx context.Context) (map[string]bool, error) {
 		return nil, nil
 	}
 	copied := map[string]bool{}
-	for page := range changes.Removed {
-		if p, exists := a.old.Partition(page.bucket.Partition); exists {
+	copyPartition := func(id meta.PartitionID) {
+		if p, exists := a.old.Partition(id); exists {
 			copied[p.Key] = true
 		}
+	}
+	for page := range changes.Removed {
+		copyPartition(page.bucket.Partition)
 	}
 	for p := range a.staged.Partitions() { // an earlier attempt may have had to copy all
 		copied[p.Key] = true
@@ -35,14 +38,23 @@ func (a *attempt) findCopied(ctx context.Context) (map[string]bool, error) {
 			copied[p.Key] = true
 		}
 	}
-	// The partitions of added rows must be known before those are written, since the older rows have to come first.
+	// The partitions of new rows must be known before those are written, since the older rows have to come first.
 	router := routing.New(protocol.Options{Buckets: 1, PartitionBy: a.old.Options.PartitionBy})
-	err := a.eachAdded(ctx, func(rows arrow.RecordBatch, _ *bucket) error {
+	copyTargets := func(rows arrow.RecordBatch) error {
 		groups, err := router.Route(rows)
 		for _, g := range groups {
 			copied[g.Partition] = true
 		}
 		return refused(err)
+	}
+	if err := a.eachAdded(ctx, func(rows arrow.RecordBatch, _ *bucket) error { return copyTargets(rows) }); err != nil {
+		return nil, err
+	}
+	err := a.eachUpdated(ctx, func(rows arrow.RecordBatch, position func(int) []byte) error {
+		for row := range int(rows.NumRows()) {
+			copyPartition(partitionOf(position(row)))
+		}
+		return copyTargets(rows)
 	})
 	return copied, err
 }

@@ -75,8 +75,7 @@ func (r *rig) plannedChanges(added string, removed ...string) RowChanges {
 
 func (r *rig) startChanges(changes RowChanges) {
 	r.t.Helper()
-	_, err := r.service.StartChanges(r.ctx, r.table(), changes)
-	require.NoError(r.t, err)
+	r.startAndLose(Statement{Table: r.table(), Load: changes.Load, Changes: &changes})
 }
 
 // change runs a statement, and returns the name of the old table and the number of rows that the rebuild has written.
@@ -172,14 +171,16 @@ func TestMovedRowsOutliveTheOldTablesAndTheirGarbage(t *testing.T) {
 	run(t, dayAndN, byDay(), func(t *testing.T, r *rig) {
 		r.write(dayAndN, "[1,1] [1,2] [1,3] [2,4] [3,5]")
 		first, _ := r.change("", "[1,1]")
+		firstPlan := r.pinnedOf(first)
 		r.write(dayAndN, "[2,6]")
 		second, _ := r.change("", "[1,2]")
+		secondPlan := r.pinnedOf(second)
 		r.change("", "[3,5]")
 		r.node.Restart()
 		r.connectTables()
 		r.interrupt()
-		require.Equal(t, "[1,1] [1,2] [1,3] [2,4] [3,5]", r.rowsOf(first))
-		require.Equal(t, "[1,2] [1,3] [2,4] [2,6] [3,5]", r.rowsOf(second))
+		require.Equal(t, "[1,1] [1,2] [1,3] [2,4] [3,5]", r.rowsOfPlan(firstPlan))
+		require.Equal(t, "[1,2] [1,3] [2,4] [2,6] [3,5]", r.rowsOfPlan(secondPlan))
 
 		r.node.Jump(defaultKeepOld)
 		r.node.Pass(time.Hour)

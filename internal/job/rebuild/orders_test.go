@@ -2,6 +2,7 @@ package rebuild
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -121,6 +122,80 @@ func TestEveryOrderOfAStatementsSwapAndTheRestartOfItsNode(t *testing.T) {
 		leader.own(leader.ctx, old.ID)
 		if now := leader.table(); now.ID != seen || now.Lifecycle.Phase != tablecatalog.Ordinary {
 			w.Failf("the table was %d after the restart, and is now %d in phase %q", seen, now.ID, now.Lifecycle.Phase)
+		}
+	})
+}
+
+// The statement and its rebuild run in process A. Its client cancels it at any step.
+func TestEveryOrderOfAStatementAndItsCancel(t *testing.T) {
+	orders.Explore(t, orders.Bound{Faults: sweep.Count(1, 2), Samples: 10}, func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		leader := newRig(w.T, hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), mem.New()), dayAndN, protocol.Options{})
+		leader.write(dayAndN, "[1,1]")
+		leader.stop()
+		truncation := leader.truncation()
+		owner := leader.connect(w.OpenLog("A", metadata))
+		recovery := &recoveryCatalog{log: owner.meta}
+		owner.recovery = recovery
+		running, cancel := context.WithCancel(leader.ctx)
+		defer cancel()
+		var answer error
+		var seen meta.TableID
+		var saved *meta.State
+		w.Step("A", "truncates the table, and looks at it", func(ctx context.Context) {
+			_ = owner.meta.CatchUp(ctx) // the statement fails without its load
+			owner.startService()
+			defer owner.stop()
+			answer = owner.service.RunStatement(running, truncation)
+			saved = recovery.SavedCatalog()
+			require.NoError(w.T, leader.meta.CatchUp(leader.ctx))
+			seen = leader.table().ID
+			owner.pass(time.Second) // for a worker that goes on
+		})
+		w.Step("C", "cancels the statement", func(context.Context) { cancel() })
+		w.Step("C", "waits", func(context.Context) { leader.pass(time.Second) })
+		w.Settle()
+		leader.own(leader.ctx, truncation.Table.ID)
+		switch now := leader.table().ID; {
+		case errors.Is(answer, ErrUnknownOutcome) && w.HasSchedule():
+		case now != seen, (answer == nil) != (now != truncation.Table.ID):
+			w.Failf("table %d was %d at the answer %v, and is now %d", truncation.Table.ID, seen, answer, now)
+		case answer == nil && saved == nil:
+			w.Failf("the swap was acknowledged before it was saved")
+		}
+	})
+}
+
+// Each owner drops the discarded tables by its own copy of the metadata. The writer has lost the answer to its batch in the first.
+func TestEveryOrderOfTheDropOfDiscardedTablesAndAWritersRetry(t *testing.T) {
+	orders.Explore(t, orders.Bound{Faults: sweep.Count(0, 1), Samples: 3}, func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		leader := newRig(w.T, hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), mem.New()), dayAndN, byDay())
+		leader.write(dayAndN, "[2,1]")
+		writer := &client{rig: leader, table: leader.table(), batches: []string{"[2,2]", "[2,3]"}}
+		_, err := leader.send(leader.ctx, leader.bucketOf(writer.table, "day=2"), 0, "[2,2]")
+		require.NoError(w.T, err)
+		leader.truncate(maxDiscarded + 1)
+		leader.write(dayAndN, "[2,4]")
+		leader.stop()
+		changes := leader.plannedChanges("[2,5]", "[2,4]")
+		leader.startChanges(changes)
+		old := leader.table().ID
+		for _, process := range []string{"A", "B"} {
+			owner := leader.connect(w.OpenLog(process, metadata))
+			w.Step(process, "swaps, and drops what has expired", func(ctx context.Context) {
+				owner.own(ctx, old)
+				owner.startService()
+				defer owner.stop()
+				owner.pass(time.Second)
+			})
+		}
+		w.Step("C", "repeats its batch, and sends the next", writer.send)
+		w.Settle()
+		leader.own(leader.ctx, old)
+		writer.send(leader.ctx)
+		if stored := leader.rows(); writer.err != nil || stored != "[2,3] [2,5]" {
+			w.Failf("the table has %s, and the writer the error %v", stored, writer.err)
 		}
 	})
 }

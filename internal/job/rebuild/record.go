@@ -30,7 +30,11 @@ type record struct {
 	Table meta.TableID     `json:"table"`
 	Name  string           `json:"name"`
 	Shape protocol.Reshape `json:"shape"`
-	// Changes is set if the rebuild carries out a statement.
+	// Statement names the [tablecatalog.Load] of the statement that the rebuild carries out. The rebuild stops without that load.
+	Statement string `json:"statement,omitempty"`
+	// Node runs the statement, and no other may swap. It is set from [meta.LevelRelease0120] on.
+	Node *int32 `json:"node,omitempty"`
+	// Changes is set if the statement changes rows of a log.
 	Changes *RowChanges `json:"changes,omitempty"`
 	// HasWhere means that the shape or Changes has a condition, which is stored apart; see [Service.loadCondition].
 	HasWhere bool `json:"has_where,omitempty"`
@@ -56,6 +60,8 @@ type record struct {
 	LeftOut   int64 `json:"left_out,omitempty"`
 	PausedMs  int64 `json:"paused_ms,omitempty"`
 	ExpiresMs int64 `json:"expires_ms,omitempty"`
+	// Writers has some of [flightrpc.SealedBucket.Writers] of the old table, if the rebuild isRoutine.
+	Writers []int64 `json:"writers,omitempty"`
 
 	Copy *storedCopy `json:"copy,omitempty"`
 }
@@ -69,7 +75,7 @@ func (r *record) oldName() string    { return tablecatalog.RetiredName(r.Name, r
 
 // hasRequestOf reports whether two rebuilds were asked for in the same words.
 func (r *record) hasRequestOf(other *record) bool {
-	return r.Changes == nil && r.KeepOldMs == other.KeepOldMs && bytes.Equal(jobrecord.Encode(r.Shape), jobrecord.Encode(other.Shape)) && bytes.Equal(jobrecord.Encode(r.Refill), jobrecord.Encode(other.Refill))
+	return r.Statement == "" && r.KeepOldMs == other.KeepOldMs && bytes.Equal(jobrecord.Encode(r.Shape), jobrecord.Encode(other.Shape)) && bytes.Equal(jobrecord.Encode(r.Refill), jobrecord.Encode(other.Refill))
 }
 
 // expect returns a change that applies only while the record is the stored one.
@@ -97,6 +103,9 @@ func loadRecord(view *meta.State, id meta.TableID) (*record, error) {
 		return nil, cmp.Or(err, fmt.Errorf("a rebuild of table %d %w", id, tablecatalog.ErrNotFound))
 	}
 	r.Shape.Keep = cmp.Or(r.Shape.Keep, r.KeepWithColumn)
+	if r.Changes != nil { // release 0.11.0 stores the name only there
+		r.Statement = r.Changes.Load
+	}
 	return &r, nil
 }
 

@@ -2,7 +2,6 @@ package rebuild
 
 import (
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -11,8 +10,8 @@ import (
 
 // Retire returns a change that frees the name of a table which is not being rebuilt, as the swap of a rebuild does. Running queries
 // can still read the table, which is dropped after keepOld. The caller must add to the change that another table takes the name,
-// with the returned predecessors.
-func (s *Service) Retire(old *tablecatalog.Table, keepOld time.Duration) (*tablecatalog.Change, []protocol.Predecessor) {
+// with the returned ancestry.
+func (s *Service) Retire(old *tablecatalog.Table, keepOld time.Duration) (*tablecatalog.Change, tablecatalog.Ancestry) {
 	nowMs := s.o.Now().UnixMilli()
 	r := &record{
 		Table: old.ID, Name: old.Name, State: protocol.RebuildDone, Source: rand.Uint64(),
@@ -23,7 +22,6 @@ func (s *Service) Retire(old *tablecatalog.Table, keepOld time.Duration) (*table
 		r.Version = stopped.Version
 	}
 	change := r.edited(func(*record) {})
-	change.Set(old, r.oldName(), tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: old.Name, StagedMs: old.Lifecycle.StagedMs})
-	predecessors := append(slices.Clone(old.Lifecycle.Predecessors), protocol.Predecessor{ID: uint64(old.ID), SwappedMs: nowMs})
-	return change, predecessors[max(len(predecessors)-maxPredecessors, 0):]
+	change.Set(old, r.oldName(), old.Retirement())
+	return change, s.o.Catalog.Succeed(old, protocol.Predecessor{SwappedMs: nowMs})
 }

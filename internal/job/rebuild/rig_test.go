@@ -44,6 +44,9 @@ type rig struct {
 	memoryBytes int64
 	sortDir     string
 	isHeld      func(meta.TableID) bool
+	recovery    RecoveryCatalog
+	disk        *Disk
+	nodeID      int32
 }
 
 // hooks stands for the ingestions, and lets a test act at the steps of a swap.
@@ -117,6 +120,12 @@ func (r *rig) connectTables() {
 	r.tables = tableservice.New(tableservice.Options{
 		NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
 		Address: func(int32) string { return "" },
+		CheckSpace: func(bytes, later int64) error {
+			if r.disk == nil {
+				return nil
+			}
+			return r.disk.Check(bytes + later)
+		},
 	})
 	r.t.Cleanup(r.tables.Close)
 }
@@ -125,9 +134,9 @@ func (r *rig) startService() {
 	// So little memory makes a chunk of each batch, and takes several passes to find merges.
 	s := New(Options{
 		Env: tablejob.Env{
-			NodeID: hosttest.NodeID, Meta: r.meta, Catalog: r.catalog, Tables: r.tables, Now: r.node.Now, Log: slog.New(slog.DiscardHandler),
+			NodeID: cmp.Or(r.nodeID, hosttest.NodeID), Meta: r.meta, Catalog: r.catalog, Tables: r.tables, Now: r.node.Now, Log: slog.New(slog.DiscardHandler),
 		},
-		MemoryBytes: cmp.Or(r.memoryBytes, 256), SortDir: r.sortDir, IsHeld: r.isHeld,
+		MemoryBytes: cmp.Or(r.memoryBytes, 256), SortDir: r.sortDir, IsHeld: r.isHeld, Recovery: r.recovery, Disk: r.disk,
 		Store: func(context.Context) (objstore.Store, error) { return r.node.Objects(), nil },
 	})
 	s.AddFiller(Ingestion, r.hooks)

@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"math/bits"
 	"sync/atomic"
 	"time"
 )
@@ -17,6 +18,9 @@ type TimeRounder struct {
 
 // Round takes the ascending commit times of rows in ms since 1970. It may raise each to a later one among them, by at most 1% of
 // its age or one minute, whichever is more. Times after nowMs stay.
+//
+// That bound also holds for any number of rebuilds together, so frequent statements cannot keep a row from expiring: a time never
+// leaves its interval on a grid, whose width is a power of two and only grows with the age.
 func (r *TimeRounder) Round(rows int, timeOf func(row int) *int64, nowMs int64) {
 	times := 1
 	for row := 1; row < rows; row++ {
@@ -33,7 +37,8 @@ func (r *TimeRounder) Round(rows int, timeOf func(row int) *int64, nowMs int64) 
 	}
 	for first := 0; first < rows; {
 		firstMs := *timeOf(first)
-		limitMs := min(firstMs+max((nowMs-firstMs)/100, time.Minute.Milliseconds()), nowMs)
+		widthMs := int64(1) << (bits.Len64(uint64(max((nowMs-firstMs)/100, time.Minute.Milliseconds()))) - 1)
+		limitMs := min(firstMs|(widthMs-1), nowMs)
 		last := first
 		for last+1 < rows && *timeOf(last) <= *timeOf(last + 1) && *timeOf(last + 1) <= limitMs {
 			last++

@@ -59,3 +59,16 @@ func TestARebuildJoinsManySmallWrites(t *testing.T) {
 		})
 	}
 }
+
+func TestFrequentRebuildsTogetherRoundATimeNoFurtherThanOne(t *testing.T) {
+	const firstMs = int64(1) << 40
+	var times []int64
+	for nowMs := firstMs; nowMs < firstMs+time.Hour.Milliseconds(); nowMs += 10_000 {
+		for i := range int64(manyTimes) {
+			times = append(times, nowMs+i)
+		}
+		new(TimeRounder).Round(len(times), func(row int) *int64 { return &times[row] }, nowMs+manyTimes)
+		times = slices.Compact(times)
+	}
+	require.LessOrEqual(t, times[0], firstMs+time.Minute.Milliseconds())
+}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
@@ -35,8 +37,14 @@ type Options struct {
 	// MemoryBytes bounds the rows that the rebuilds of this node hold. They draw on Pool, which may be nil.
 	MemoryBytes int64
 	Pool        *budget.Pool
-	// SortDir holds the temporary files for the keys of long changelogs. If it is empty, memory does.
+	// SortDir holds the temporary files for the keys of long changelogs, and the rows of large updates. If it is empty, memory does.
 	SortDir string
+	// Recovery is the object store's copy of the metadata. It may be nil.
+	Recovery RecoveryCatalog
+	// Grace is how long the objects of a dropped table stay. Zero is longer than minKeepOld.
+	Grace time.Duration
+	// Disk is nil unless the object store shares the node's disk.
+	Disk *Disk
 }
 
 // Service manages the rebuilds of a cluster and runs those of one node. It is safe for concurrent use. The caller's session comes
@@ -46,6 +54,10 @@ type Service struct {
 	fillers map[Kind]Filler
 	memory  *budget.Budget
 	workers *jobs.Runner[meta.TableID, *worker]
+
+	freeing sync.Mutex // held while old copies are deleted early
+	// hasGarbage is set if a statement may have left objects since then.
+	hasGarbage atomic.Bool
 }
 
 // New returns a service that runs nothing until [Service.Jobs] are reconciled. It adds its hooks to the table service.
@@ -60,6 +72,7 @@ func New(o Options) *Service {
 	}, jobs.Kind[meta.TableID, *worker]{Name: "rebuild", Assign: s.assign, AssignChanged: s.assignChanged, Start: s.start, Describe: s.describeJob})
 	o.Tables.Hooks.CheckAlteration.Add(s.CheckAlteration)
 	o.Tables.Hooks.EraseObjects.Add(s.Erase)
+	o.Tables.Hooks.FreeSpace.Add(s.freeSpace)
 	return s
 }
 
@@ -104,6 +117,11 @@ func (s *Service) assignment(view *meta.State, id meta.TableID) jobs.Assignment 
 	a := jobs.Assignment{Owner: s.o.Owner(view, fmt.Sprint("rebuild/", id))}
 	if exists { // otherwise a new worker removes the record
 		a.Version = stored.Version
+	}
+	if r, err := loadRecord(view, id); err == nil && r.isRunning() && r.Node != nil {
+		if broker, isMember := view.Broker(*r.Node); isMember && broker.Alive() { // otherwise another node stops it
+			a.Owner = *r.Node
+		}
 	}
 	return a
 }

@@ -272,7 +272,7 @@ func (p *plan) notes(old protocol.Options, refill *Refill) (notes []string) {
 		notes = append(notes, "A column that is dropped also leaves the lake's sort order and Bloom filters.")
 	}
 	if old.Lake {
-		notes = append(notes, "Engines see a new Iceberg table under the same name, without the earlier snapshots. "+
+		notes = append(notes, "Engines see the Iceberg table without the earlier snapshots. "+
 			"For an earlier time, DuckDB shows no rows instead of an error, unless it uses Tidemark's catalog.")
 	}
 	return notes

@@ -1,205 +1,252 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
-	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/bitutil"
-
-	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// An UPDATE, DELETE or MERGE on a log is a rebuild that leaves out the rows at some offsets, and adds those of a staged table.
+// The swap of a statement's rebuild depends on the statement's load. So whoever drops that load settles the outcome: the swap has come
+// first, or never will. docs/developing/protocol.md has the invariants.
 
-const (
-	// A page of an [OffsetSet] has a bit for each of pageOffsets offsets. maxPages bounds a set to about 100 MiB.
-	pageOffsets = 4096
-	maxPages    = 1 << 17
-)
+// settleTime is how long a statement goes on after a cancel, to learn and save its outcome.
+const settleTime = 15 * time.Second
 
-// OffsetSet names rows of a log table. It must not be nil to add to it.
-type OffsetSet map[offsetPage][]byte
+// settleBackoff paces the steps that decide and save an outcome.
+var settleBackoff = backoff.Policy{Min: 50 * time.Millisecond, Max: time.Second}
 
-type offsetPage struct {
-	bucket meta.BucketID
-	number int64
+// ErrUnknownOutcome is matched by the error of a statement that may have replaced its table.
+var ErrUnknownOutcome = errors.New("the outcome is unknown")
+
+type unknownError struct{ error }
+
+func (e unknownError) Unwrap() []error { return []error{e.error, ErrUnknownOutcome} }
+
+// Statement is a rebuild that a SQL statement waits for.
+type Statement struct {
+	Table *tablecatalog.Table
+	// Load names a stored [tablecatalog.Load] of this process that is not committed. It may be gone after the statement.
+	Load  string
+	Shape protocol.Reshape
+	// KeepOld is how long the old table stays, unless another statement follows. Zero is the default.
+	KeepOld time.Duration
+	// Changes is set for an UPDATE, DELETE or MERGE.
+	Changes *RowChanges
 }
 
-const pageFormat = "%d/%d/%d/%d"
-
-// MarshalText implements [encoding.TextMarshaler].
-func (p offsetPage) MarshalText() ([]byte, error) {
-	return fmt.Appendf(nil, pageFormat, p.bucket.Table, p.bucket.Partition, p.bucket.Bucket, p.number), nil
-}
-
-// UnmarshalText implements [encoding.TextUnmarshaler].
-func (p *offsetPage) UnmarshalText(text []byte) error {
-	_, err := fmt.Sscanf(string(text), pageFormat, &p.bucket.Table, &p.bucket.Partition, &p.bucket.Bucket, &p.number)
-	return err
-}
-
-// Add reports false if the set has the row already.
-func (s OffsetSet) Add(b meta.BucketID, offset int64) (isNew bool, _ error) {
-	if offset < 0 {
-		return false, invalid("a row has the offset %d", offset)
-	}
-	page := offsetPage{bucket: b, number: offset / pageOffsets}
-	bits := s[page]
-	if bits == nil {
-		if len(s) == maxPages {
-			return false, invalid("the changed rows are spread over more than %d offsets; change fewer at once", maxPages*pageOffsets)
-		}
-		bits = make([]byte, pageOffsets/8)
-		s[page] = bits
-	}
-	isNew = !bitutil.BitIsSet(bits, int(offset%pageOffsets))
-	bitutil.SetBit(bits, int(offset%pageOffsets))
-	return isNew, nil
-}
-
-// apply returns the rows that the set lacks, and their positions.
-func (s OffsetSet) apply(all numberedRows) (arrow.RecordBatch, []int32, error) {
-	var positions []int32
-	var page offsetPage
-	var bits []byte
-	for row, o := range all.origins {
-		if next := (offsetPage{bucket: o.from.id, number: o.number / pageOffsets}); next != page {
-			page = next
-			bits = s[page]
-		}
-		if bits == nil || !bitutil.BitIsSet(bits, int(o.number%pageOffsets)) {
-			positions = append(positions, int32(row))
-		}
-	}
-	rows, err := take(all.rows, positions)
-	return rows, positions, err
-}
-
-// RowChanges is what a statement does to a log. It is stored with the rebuild.
-type RowChanges struct {
-	// Load names the statement's [tablecatalog.Load], which holds the table's lock. The rebuild stops without it.
-	Load string `json:"load"`
-	// Removed has RemovedRows rows. It is stored in the place of a condition.
-	Removed     OffsetSet `json:"-"`
-	RemovedRows int64     `json:"removed_rows"`
-	// Added is a log with one bucket whose first AddedRows rows have the version Schema of the old table's columns. The statement keeps
-	// it until the rebuild has ended, which stops without it.
-	Added     meta.TableID `json:"added,omitempty"`
-	AddedRows int64        `json:"added_rows,omitempty"`
-	Schema    int16        `json:"schema"`
-}
-
-// StartChanges is [Service.Start] for a statement. It fails with a [meta.ConfigConflict] if the table is no longer t, or is being rebuilt.
-func (s *Service) StartChanges(ctx context.Context, t *tablecatalog.Table, changes RowChanges) (*protocol.Rebuild, error) {
-	old, r, err := s.prepare(ctx, protocol.RebuildTable{Name: t.Name}, nil)
+// RunStatement returns nil once the table is replaced and a recovery would keep that, also if ctx has ended meanwhile. After an error
+// the table is as it was, and stays so, unless that matches [ErrUnknownOutcome]. The error is a [meta.ConfigConflict] if the table is
+// being rebuilt or was replaced, and a [*StopError] if the rebuild has stopped. It needs the rights of [Service.Start].
+func (s *Service) RunStatement(ctx context.Context, st Statement) error {
+	old, r, err := s.prepareStatement(ctx, st)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if old.ID != t.ID || old.Lifecycle.Phase.IsRebuilding() {
-		return nil, meta.ConfigConflict
+	waiting, stop := s.o.Tables.Nodes.UntilStopped(ctx)
+	defer stop()
+	cause := s.startStatement(waiting, old, r)
+	if cause == nil {
+		cause = s.awaitEnd(waiting, r)
 	}
-	if stopped, err := loadRecord(s.o.Meta.View(), old.ID); err == nil {
+	ending, cancel := outlast(waiting)
+	defer cancel()
+	if cause != nil && s.settle(ending, r) != nil {
+		return unknownError{cause}
+	}
+	err = s.outcome(ending, r)
+	if errors.Is(err, ErrUnknownOutcome) {
+		return err
+	}
+	if err != nil {
+		return cmp.Or(cause, err)
+	}
+	s.noteGarbage(r)
+	s.o.Catalog.AnnounceChanges()
+	if err := s.saveOutcome(ending); err != nil {
+		return unknownError{fmt.Errorf("the table is changed, but a recovery from the object store would undo that: %w", err)}
+	}
+	return nil
+}
+
+// outlast returns a context that ends some time after ctx.
+func outlast(ctx context.Context) (context.Context, context.CancelFunc) {
+	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	forget := context.AfterFunc(ctx, func() {
+		_ = backoff.Sleep(later, settleTime) // which cancel ends
+		cancel()
+	})
+	return later, func() {
+		forget()
+		cancel()
+	}
+}
+
+func (s *Service) prepareStatement(ctx context.Context, st Statement) (*tablecatalog.Table, *record, error) {
+	old, r, err := s.prepare(ctx, protocol.RebuildTable{Name: st.Table.Name, Reshape: st.Shape, KeepOldMs: st.KeepOld.Milliseconds()}, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	if old.ID != st.Table.ID || old.Lifecycle.Phase.IsRebuilding() {
+		return nil, nil, meta.ConfigConflict
+	}
+	view := s.o.Meta.View()
+	if stopped, err := loadRecord(view, old.ID); err == nil {
 		r.Version = stopped.Version
 	}
-	r.Changes = &changes
-	r.HasWhere = true
-	return s.commitStart(ctx, old, r, &tablecatalog.Change{})
+	r.Statement = st.Load
+	if view.Level() >= meta.LevelRelease0120 {
+		r.Node = new(s.o.NodeID)
+	}
+	if st.Changes != nil {
+		r.Changes = new(*st.Changes)
+		r.Changes.Load = st.Load
+		r.HasWhere = true
+	}
+	return old, r, nil
 }
 
-// expectStatement makes a change depend on the lock of the rebuild's statement, if it has one. A client that has lost the statement's
-// node looks at the rows to decide whether to repeat it, so the statement must not take effect after that.
-func (a *attempt) expectStatement(change *tablecatalog.Change) error {
-	if a.record.Changes == nil {
+// startStatement depends on the load too, so a start that gets no answer cannot arrive after the statement has failed.
+func (s *Service) startStatement(ctx context.Context, old *tablecatalog.Table, r *record) error {
+	l, found := tablecatalog.FindLoad(s.o.Meta.View(), r.Statement)
+	if !found {
+		return errCutOff
+	}
+	l.Swaps = old.ID
+	var change tablecatalog.Change
+	change.PutLoad(l)
+	_, err := s.commitStart(ctx, old, r, &change)
+	return err
+}
+
+// current returns the stored record of a rebuild, or nil if it has none or another rebuild has replaced that.
+func (s *Service) current(r *record) *record {
+	now, err := loadRecord(s.o.Meta.View(), r.Table)
+	if err != nil || now.Source != r.Source {
 		return nil
 	}
-	view := a.o.Meta.View()
-	l, found := tablecatalog.FindLoad(view, a.record.Changes.Load)
-	checkNode := func(state *meta.State) error {
-		if !found || !l.HasLiveNode(state) {
-			return &StopError{Reason: "its statement was cut off"}
+	return now
+}
+
+// awaitEnd returns nil once a rebuild that has started no longer runs.
+func (s *Service) awaitEnd(ctx context.Context, r *record) error {
+	for {
+		changed := s.o.Meta.Changes()
+		if now := s.current(r); now == nil || !now.isRunning() {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// settle returns nil once a statement's swap can no longer apply, and this node knows whether it has.
+func (s *Service) settle(ctx context.Context, r *record) error {
+	err := repeat(ctx, func(ctx context.Context) error {
+		if l, found := tablecatalog.FindLoad(s.o.Meta.View(), r.Statement); found {
+			return s.o.Catalog.DropLoad(ctx, l)
 		}
 		return nil
+	})
+	if now := s.current(r); err == nil && now != nil && now.isRunning() {
+		_ = s.stop(ctx, now, &StopError{Reason: Cancelled}) // otherwise its worker does, before it would swap
 	}
-	change.ExpectLoad(l)
-	change.Check = checkNode // the load outlasts its node until a job has dropped it
-	return checkNode(view)
+	return err
 }
 
-// copyAdded writes the rows that a statement adds. The staged buckets take each once, as they do those of the old table.
-func (c *copier) copyAdded(ctx context.Context) error {
-	a := c.attempt
-	if a.record.Changes == nil || c.hasAdded {
+// saveOutcome is needed although the proposer of the swap saves it too: the metadata shows the swap before that.
+func (s *Service) saveOutcome(ctx context.Context) error {
+	if s.o.Recovery == nil {
 		return nil
 	}
-	toRows, err := a.plan.newTransform(a.old.Newest().Schema, a.staged.Newest().Schema)
+	return repeat(ctx, s.o.Recovery.SaveCatalog)
+}
+
+// repeat calls step until it succeeds, and for at most a [tableservice.CallTimeout].
+func repeat(ctx context.Context, step func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
+	defer cancel()
+	for try := 0; ; try++ {
+		err := step(ctx)
+		if err == nil || errors.Is(err, meta.ErrClosed) || backoff.Sleep(ctx, settleBackoff.Delay(try)) != nil {
+			return err
+		}
+	}
+}
+
+// outcome returns nil if a rebuild that has ended or is settled has swapped.
+func (s *Service) outcome(ctx context.Context, r *record) error {
+	now := s.current(r)
+	switch {
+	case now == nil:
+		return s.outcomeByLineage(r)
+	case now.State == protocol.RebuildDone:
+		return nil
+	}
+	stop := &StopError{Reason: cmp.Or(now.Reason, errCutOff.Reason)}
+	if now.HasFindings {
+		_ = s.getObject(ctx, now, findingsObject, &stop.Findings) // the reason will do without them
+	}
+	return stop
+}
+
+// outcomeByLineage is for a rebuild without a record. That goes with the old table, which may be dropped right after the swap.
+func (s *Service) outcomeByLineage(r *record) error {
+	notSwapped := &StopError{Reason: "another rebuild has begun"}
+	if _, exists := s.o.Meta.View().TableByID(r.Table); exists { // the record of the swap stays for as long as the old table
+		return notSwapped
+	}
+	present, err := s.o.Catalog.Table(r.Name)
 	if err != nil {
 		return err
 	}
-	var next int64
-	err = a.eachAdded(ctx, func(rows arrow.RecordBatch, from *bucket) error {
-		all := numberedRows{rows: rows, origins: appendOrigins(nil, origin{from: from, number: next}, rows.NumRows())}
-		next += rows.NumRows()
-		_, err := a.convertAndWrite(ctx, toRows, all, func(int64) string { return "a row of the statement" })
-		return err
-	})
-	c.hasAdded = err == nil
-	return err
+	at := slices.IndexFunc(present.Lifecycle.Predecessors, func(p protocol.Predecessor) bool { return p.ID == uint64(r.Table) })
+	switch {
+	case at < 0:
+		return unknownError{tableservice.Errorf(tableservice.Aborted, "table %q was replaced or created again", r.Name)}
+	case present.Lifecycle.Predecessors[at].Source != r.Source:
+		return notSwapped
+	}
+	return nil
 }
 
-// eachAdded visits in order the rows that a statement adds, with the old table's newest columns.
-func (a *attempt) eachAdded(ctx context.Context, visit func(rows arrow.RecordBatch, from *bucket) error) error {
-	changes := a.record.Changes
-	if changes.AddedRows == 0 {
+var errCutOff = &StopError{Reason: "its statement was cut off"}
+
+// checkStatement returns nil if this node may swap, as of a state. A client that has lost the statement's node looks at the rows to
+// decide whether to repeat the statement, which must not take effect after that.
+func (s *Service) checkStatement(view *meta.State, r *record) *StopError {
+	if r.Statement == "" {
 		return nil
 	}
-	added, err := a.o.Catalog.ByID(changes.Added)
-	if err == nil {
-		toOld := arrowcast.ByID(a.old.Versions[changes.Schema], a.old.Newest())
-		from := slices.Collect(bucketsOf(added))[0]
-		err = a.service.scan(ctx, from.rangeTicket(added, 0, changes.AddedRows), func(rows arrow.RecordBatch, _ protocol.Batch) error {
-			if rows.NumRows() == 0 {
-				return nil
-			}
-			return toOld.Each(rows, func(part arrow.RecordBatch) error { return visit(part, &from) })
-		})
+	if r.Node != nil && *r.Node != s.o.NodeID {
+		return errCutOff
 	}
-	if kind := tableservice.KindOf(err); kind == tableservice.NotFound || kind == tableservice.OutOfRange {
-		return &StopError{Reason: "its statement was cut off, or has lost its rows"}
+	if l, found := tablecatalog.FindLoad(view, r.Statement); !found || !l.HasLiveNode(view) { // the load outlasts its node for a while
+		return errCutOff
 	}
-	return err
+	return nil
 }
 
-// checkAllRemoved keeps an update from bringing back a row that was trimmed or has expired since the statement read it.
-func (c *copier) checkAllRemoved() error {
-	changes := c.attempt.record.Changes
-	if changes == nil || changes.AddedRows == 0 || c.leftOut.Load() == changes.RemovedRows {
+// expectStatement makes a swap depend on [Service.checkStatement] in the state that it follows.
+func (a *attempt) expectStatement(swap *tablecatalog.Change) {
+	if a.record.Statement == "" {
+		return
+	}
+	swap.Check = func(state *meta.State) error {
+		if stop := a.service.checkStatement(state, a.record); stop != nil {
+			return stop
+		}
 		return nil
 	}
-	return &StopError{Reason: "rows that its statement changes were removed meanwhile; run that again"}
-}
-
-// shortenEarlierCopy keeps frequent statements from piling up old tables. Only that of the latest stays for the usual time.
-func (a *attempt) shortenEarlierCopy(old *tablecatalog.Table, swap *tablecatalog.Change) {
-	predecessors := old.Lifecycle.Predecessors
-	if a.record.Changes == nil || len(predecessors) == 0 {
-		return
-	}
-	earlier, err := loadRecord(a.o.Meta.View(), meta.TableID(predecessors[len(predecessors)-1].ID))
-	if err != nil || earlier.Changes == nil || earlier.State != protocol.RebuildDone || earlier.isSetAside() {
-		return
-	}
-	addKeys(swap, earlier.edited(func(r *record) { r.ExpiresMs += minKeepOld.Milliseconds() - r.KeepOldMs }))
-}
-
-// addKeys adds to a change what another expects of keys, and does to them.
-func addKeys(to, other *tablecatalog.Change) {
-	to.Command.ExpectKeys = append(to.Command.ExpectKeys, other.Command.ExpectKeys...)
-	to.Command.Delete = append(to.Command.Delete, other.Command.Delete...)
-	to.Command.Put = append(to.Command.Put, other.Command.Put...)
 }

@@ -25,8 +25,6 @@ const (
 	// within the time for which clients retry.
 	firstPause   = 5 * time.Second
 	longestPause = 20 * time.Second
-	// maxPredecessors is how many rebuilds an idle writer or ingestion can miss, and still follow.
-	maxPredecessors = 16
 )
 
 // sealedTable is what the buckets of the old table hold in the end.
@@ -35,6 +33,7 @@ type sealedTable struct {
 	rows    int64 // of a primary-key table
 	rowsIn  map[bucket]int64
 	sources []arrowbatch.Source
+	writers map[int64]bool
 
 	hasClientWrites bool
 }
@@ -191,7 +190,7 @@ func (s *Service) DrainWrites(ctx context.Context, body flightrpc.OnTableID) (st
 
 // seal asks the buckets that the old table had when it was sealed. Later ones never take a row.
 func (a *attempt) seal(ctx context.Context) (*sealedTable, error) {
-	sealed := &sealedTable{ends: map[bucket]int64{}, rowsIn: map[bucket]int64{}}
+	sealed := &sealedTable{ends: map[bucket]int64{}, rowsIn: map[bucket]int64{}, writers: map[int64]bool{}}
 	var mu sync.Mutex
 	err := a.service.eachBucket(ctx, a.old.ID, func(ctx context.Context, b bucket) error {
 		final, err := a.o.Tables.Buckets.SealAtLeader(ctx, b.id, a.isMoved(b.partition))
@@ -208,6 +207,9 @@ func (a *attempt) seal(ctx context.Context) (*sealedTable, error) {
 		sealed.ends[b] = final.End
 		sealed.rows += final.Rows
 		sealed.rowsIn[b] = final.Rows
+		for _, id := range final.Writers {
+			sealed.writers[id] = true
+		}
 		for _, text := range final.Sources {
 			source, err := arrowbatch.ParseSource(text)
 			if err != nil {
@@ -231,18 +233,18 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, seale
 		return err
 	}
 	nowMs := a.o.Now().UnixMilli()
-	replaced := protocol.Predecessor{ID: uint64(old.ID), SwappedMs: nowMs, Renamed: a.record.Shape.Rename}
+	replaced := protocol.Predecessor{SwappedMs: nowMs, Renamed: a.record.Shape.Rename}
 	if a.record.Refill == nil {
 		replaced.Source = a.record.Source
 	}
 	if a.retracts() {
 		replaced.RetractionSource = a.record.Source
 	}
-	predecessors := append(slices.Clone(old.Lifecycle.Predecessors), replaced)
-	predecessors = predecessors[max(len(predecessors)-maxPredecessors, 0):]
-	swap.Set(old, a.record.oldName(), tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: old.Name, StagedMs: old.Lifecycle.StagedMs})
+	swap.Set(old, a.record.oldName(), old.Retirement())
 	moved := a.o.Catalog.Moved(old, staged, a.keptFields(old), a.record.Shape.Rename)
-	swap.Set(staged, old.Name, tablecatalog.Lifecycle{Predecessors: predecessors, Moved: moved, StagedMs: staged.Lifecycle.StagedMs, Edit: a.inheritedEdit(old, sealed)})
+	swap.Set(staged, old.Name, tablecatalog.Lifecycle{
+		Ancestry: a.o.Catalog.Succeed(old, replaced), Moved: moved, StagedMs: staged.Lifecycle.StagedMs, Edit: a.inheritedEdit(old, sealed),
+	})
 
 	done := a.record.edited(func(r *record) {
 		r.State = protocol.RebuildDone
@@ -251,16 +253,22 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, seale
 		r.Copy = copied
 		r.PausedMs = time.Since(began).Milliseconds()
 		r.ExpiresMs = nowMs + r.KeepOldMs
+		r.noteWriters(sealed.writers)
 	})
 	addKeys(swap, done)
-	a.shortenEarlierCopy(old, swap)
+	a.discardEarlierCopies(old, sealed.writers, swap)
 	if err := a.addMove(swap, old); err != nil {
 		return err
 	}
-	if err := a.expectStatement(swap); err != nil {
-		return err
-	}
+	a.expectStatement(swap)
 	return a.o.Commit(ctx, swap)
+}
+
+// addKeys adds to a change what another expects of keys, and does to them.
+func addKeys(to, other *tablecatalog.Change) {
+	to.Command.ExpectKeys = append(to.Command.ExpectKeys, other.Command.ExpectKeys...)
+	to.Command.Delete = append(to.Command.Delete, other.Command.Delete...)
+	to.Command.Put = append(to.Command.Put, other.Command.Put...)
 }
 
 // keptFields leaves out what the rebuild drops or its job excludes, although the new table may have a column of that name.

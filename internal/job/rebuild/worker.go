@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
@@ -75,44 +74,15 @@ func (w *worker) removePositions(ctx context.Context) error {
 	return jobrecord.Remove(ctx, w.o.Meta, slices.Sorted(maps.Keys(positions))...)
 }
 
-// expire drops the retired table when its time is up.
-func (w *worker) expire(ctx context.Context, old *tablecatalog.Table) error {
-	for {
-		left := time.UnixMilli(w.record.ExpiresMs).Sub(w.o.Now())
-		if left <= 0 && w.mustKeep(old) {
-			left = time.Minute
-		}
-		if left <= 0 {
-			break
-		}
-		if !w.job.Wait(ctx, min(left, time.Minute), nil) { // the clock may jump
-			return nil
-		}
-	}
-	w.log.Info("dropping the table that a rebuild has replaced", "table", old.Name)
-	change := w.record.expect()
-	change.Drop(old)
-	return w.o.Commit(ctx, change)
-}
-
-// mustKeep reports whether a retired table stays although its time is up. A reader can go on only through a changelog or a [Copy].
-func (w *worker) mustKeep(old *tablecatalog.Table) bool {
-	if w.o.MayExpire != nil && !w.o.MayExpire() {
-		return true
-	}
-	if w.service.hasRowsOfEarlier(old) {
-		return true
-	}
-	isContinued := old.Keyed() || w.record.Copy != nil
-	return isContinued && w.o.IsHeld != nil && w.o.IsHeld(old.ID)
-}
-
 // rebuild makes one attempt, and decides what follows its failure.
 func (w *worker) rebuild(ctx context.Context, old *tablecatalog.Table) error {
 	if old.Lifecycle.Phase.IsPaused() {
 		if err := w.resumeWrites(ctx); err != nil {
 			return err
 		}
+	}
+	if stop := w.service.checkStatement(w.o.Meta.View(), w.record); stop != nil { // at once, also if other rebuilds have the memory
+		return w.service.stop(ctx, w.record, stop)
 	}
 	if !w.record.Refill.isOwnedByJob() { // which holds no rows here, and may wait for long
 		release, err := w.service.takeSlot(ctx)
@@ -205,5 +175,6 @@ func (s *Service) stop(ctx context.Context, r *record, cause *StopError) error {
 	if staged := s.stagedOf(r); staged != nil {
 		change.Drop(staged)
 	}
+	defer s.noteGarbage(r)
 	return s.o.Commit(ctx, change)
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Relations creates plain views, and gives the name of a table or view to another.
@@ -132,7 +131,7 @@ func (rl *Relations) commitReplacement(ctx context.Context, name string, old, ne
 		}
 		return tablejob.Conflict("the view was being rebuilt")
 	}
-	change, predecessors := rl.freeName(old, next)
+	change, ancestry := rl.freeName(old, next)
 	switch {
 	case old.def == nil:
 	case next.def != nil: // which owns the retired table, and passes a purge on to the readers
@@ -154,7 +153,7 @@ func (rl *Relations) commitReplacement(ctx context.Context, name string, old, ne
 	if err := rl.o.Tables.Buckets.EnsureInDataStore(ctx, next.table.ID); err != nil {
 		return err
 	}
-	rl.o.Catalog.TakeName(change, next.table, name, predecessors)
+	rl.o.Catalog.TakeName(change, next.table, name, ancestry)
 	return rl.o.Commit(ctx, change)
 }
 
@@ -167,7 +166,7 @@ func (rl *Relations) addFormerSources(change *tablecatalog.Change, d, replaced *
 }
 
 // freeName keeps an old table for the queries that are reading it, provided that a purge can find it through its successor.
-func (rl *Relations) freeName(old, next relation) (*tablecatalog.Change, []protocol.Predecessor) {
+func (rl *Relations) freeName(old, next relation) (*tablecatalog.Change, tablecatalog.Ancestry) {
 	change := &tablecatalog.Change{}
 	switch {
 	case old.plain != nil:
@@ -181,5 +180,5 @@ func (rl *Relations) freeName(old, next relation) (*tablecatalog.Change, []proto
 			change.Drop(dropped)
 		}
 	}
-	return change, nil
+	return change, tablecatalog.Ancestry{}
 }

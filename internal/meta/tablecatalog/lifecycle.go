@@ -48,9 +48,8 @@ type Lifecycle struct {
 	// Owner is the name of the table that a staged or retired one belongs to. It is dropped with that one; see also [Catalog.RightsNames].
 	// An ordinary table has one while it is unfinished; see [Catalog.CreateUnfinished] and [Catalog.BeginLoad].
 	Owner string `json:"owner,omitempty"`
-	// Predecessors are the latest tables that this one has replaced, directly or not. The oldest is first.
-	Predecessors []protocol.Predecessor `json:"predecessors,omitempty"`
-	// Moved has an entry for each of them that existed at the latest swap. Release 0.10.0 drops it.
+	Ancestry
+	// Moved has an entry for each predecessor that existed at the latest swap. Release 0.10.0 drops it.
 	Moved map[meta.TableID]MovedFields `json:"moved,omitempty"`
 	// StagedMs is when a rebuild created the table, in ms since 1970, and 0 before release 0.7.0. Copied rows keep earlier times. The consumers
 	// of a changelog must get all of them once more, so its retention and its topic treat no change as older than this.
@@ -61,6 +60,9 @@ type Lifecycle struct {
 	LakeAdded bool `json:"lake_added,omitempty"`
 	// Edit is the first that was noted, or empty. A copy of the table inherits it.
 	Edit Edit `json:"edit,omitempty"`
+	// IsDiscarded marks a retired table that stays only for the reads and writes which began before its swap. Its name is not listed,
+	// and starts no read. It needs [meta.LevelRelease0120].
+	IsDiscarded bool `json:"discarded,omitempty"`
 }
 
 // TakesEarlierTimes reports whether the rows that a rebuild gives a staged table may keep their commit times.
@@ -232,12 +234,12 @@ func (c *Catalog) separateChangelog(change *Change, t *Table, name string, renam
 }
 
 // TakeName adds to a change that a table gets a name which the change frees. The old tables of its own rebuilds are dropped.
-func (c *Catalog) TakeName(change *Change, t *Table, name string, predecessors []protocol.Predecessor) {
+func (c *Catalog) TakeName(change *Change, t *Table, name string, ancestry Ancestry) {
 	lifecycle := t.Lifecycle
 	lifecycle.Renames++
-	lifecycle.Predecessors = predecessors
+	lifecycle.Ancestry = ancestry
 	lifecycle.Moved = nil
-	if old, err := c.Table(name); err == nil && len(predecessors) > 0 {
+	if old, err := c.Table(name); err == nil && len(ancestry.Predecessors) > 0 {
 		lifecycle.Moved = c.Moved(old, t, old.Newest(), nil)
 	}
 	change.Set(t, name, lifecycle)

@@ -55,6 +55,8 @@ type Load struct {
 	HasChanges bool `json:"changes,omitempty"`
 	// Locked is the table whose lock the load holds, or 0.
 	Locked meta.TableID `json:"locked,omitempty"`
+	// Swaps is the table that a rebuild replaces for the load's statement, or 0.
+	Swaps meta.TableID `json:"swaps,omitempty"`
 	// IsInterrupted means that the client no longer waits for the rows.
 	IsInterrupted bool `json:"interrupted,omitempty"`
 	// IsStopped means that the target has only some of the rows, and that a user must decide about the others.

@@ -44,7 +44,7 @@ func (t *Table) HasDropped() bool {
 func (t *Table) counterparts(present *Table) map[int32]int32 {
 	moved, isKnown := present.Lifecycle.Moved[t.ID]
 	if !isKnown { // release 0.10.0 has replaced it
-		renames, _ := routing.RenamesSince(present.Lifecycle.Predecessors, uint64(t.ID))
+		renames, _ := present.Lineage().RenamesSince(t.Identity())
 		return present.matchNames(t.Newest(), renames)
 	}
 	ids := map[int32]int32{}

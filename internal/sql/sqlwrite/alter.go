@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -164,12 +165,16 @@ func (a alteration) replace(ctx context.Context, s *Service, session Session) er
 // keepUnkeyed is the least that a rebuild allows. The old table has no row that the new one lacks.
 const keepUnkeyed = 5 * time.Minute
 
+func errHasKey(t *tablecatalog.Table) error {
+	return invalidAs("42P16", "table %q has a primary key; 'tidemark table rebuild' changes it", t.Name)
+}
+
 func (a alteration) addKey(ctx context.Context, s *Service, session Session, t *tablecatalog.Table) error {
 	if err := s.authorizeRebuild(ctx, t); err != nil {
 		return err
 	}
 	if t.Keyed() {
-		return invalidAs("42P16", "table %q has a primary key; 'tidemark table rebuild' changes it", t.Name)
+		return errHasKey(t)
 	}
 	key, err := selectColumns(t.Newest().Schema.Fields(), a.added.key)
 	if err != nil {
@@ -179,10 +184,14 @@ func (a alteration) addKey(ctx context.Context, s *Service, session Session, t *
 	if err != nil {
 		return err
 	}
-	keying := tableRebuild{service: s, table: t, command: "ADD PRIMARY KEY", keepOld: keepUnkeyed}
-	keying.shape.PrimaryKey = arrowcast.Names(arrow.NewSchema(key, nil))
-	keying.unchanged = "Table " + t.Name + " has all its rows, and no primary key"
-	if _, err := keying.run(ctx); err != nil {
+	shape := protocol.Reshape{PrimaryKey: arrowcast.Names(arrow.NewSchema(key, nil))}
+	err = s.afterOthers(ctx, t, "Table "+t.Name+" has all its rows, and no primary key from this statement", func(l *load) error {
+		if l.target.Keyed() {
+			return errHasKey(l.target)
+		}
+		return l.rebuild("ADD PRIMARY KEY", rebuild.Statement{Table: l.target, Shape: shape, KeepOld: keepUnkeyed})
+	})
+	if err != nil {
 		return err
 	}
 	warnOf(ctx, t.Name, skipped)

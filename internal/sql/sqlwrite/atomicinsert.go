@@ -109,7 +109,7 @@ func (w *atomicInsert) restart(ctx context.Context, a *Attempt) error {
 	var renames routing.Renames
 	if t.ID != w.table.ID {
 		var follows bool
-		renames, follows = routing.RenamesSince(t.Lifecycle.Predecessors, uint64(w.table.ID))
+		renames, follows = t.Lineage().RenamesSince(w.table.Identity())
 		if !follows {
 			return errTooManyConflicts
 		}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
-	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
@@ -41,9 +40,7 @@ type change struct {
 	actions  []changeAction
 	identity selection
 	rows     int64
-	// removed is for a log, and has removedRows rows.
-	removed     rebuild.OffsetSet
-	removedRows int64
+	log      logChange
 }
 
 type changeAction struct {
@@ -91,7 +88,7 @@ func (a *Attempt) openChange(ctx context.Context, t *tablecatalog.Table, r Reque
 	case schema.NumFields() == 0 || schema.Field(0).Type.ID() != arrow.INT32:
 		return nil, invalid("the first column of the rows must be the index of an action")
 	}
-	c := &change{command: r.Command, removed: rebuild.OffsetSet{}}
+	c := &change{command: r.Command, log: newLogChange()}
 	if err := c.bind(t, r, schema); err != nil {
 		return nil, err
 	}
@@ -249,11 +246,13 @@ func (c *change) update(old, rows arrow.RecordBatch) error {
 func (c *change) Finish(cause error) (int64, error) {
 	w := c.write
 	defer w.close()
+	defer c.log.close()
 	err := cause
 	switch {
 	case err != nil:
-	case c.removedRows > 0:
-		w.memory.releaseKept() // a rebuild has memory of its own, and may take long
+	case c.rows == 0:
+		err = w.service.confirmUnchanged(w.ctx, w.table)
+	case len(c.log.changed) > 0:
 		err = c.rebuildLog()
 	default:
 		err = w.store(c.repeatedKey)

@@ -13,11 +13,15 @@ import (
 
 // changeSchema adds that column.
 func changeSchema(values *arrow.Schema) *arrow.Schema {
-	name := "_statement_change"
+	return withColumn(values, "_statement_change", arrow.PrimitiveTypes.Uint8)
+}
+
+// withColumn adds a last column, under a longer name if that is taken.
+func withColumn(values *arrow.Schema, name string, t arrow.DataType) *arrow.Schema {
 	for hasColumn(values.Fields(), name) {
 		name += "_"
 	}
-	return arrow.NewSchema(append(values.Fields(), arrow.Field{Name: name, Type: arrow.PrimitiveTypes.Uint8}), nil)
+	return arrow.NewSchema(append(values.Fields(), arrow.Field{Name: name, Type: t}), nil)
 }
 
 func withChanges(values arrow.RecordBatch, changes []byte) arrow.RecordBatch {

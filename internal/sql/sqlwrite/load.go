@@ -103,9 +103,13 @@ func (l *load) stage(t *tablecatalog.Table, schema *arrow.Schema, hasChanges boo
 		return err
 	}
 	if l.staged == nil {
+		present, err := s.successor(t) // statements may have replaced and dropped t while a client was sending the rows
+		if err != nil {
+			return err
+		}
 		creating, cancel := context.WithTimeout(l.ctx, tableservice.CallTimeout)
 		defer cancel()
-		l.staged, err = s.o.Catalog.BeginLoad(creating, record, t.ID, schema)
+		l.staged, err = s.o.Catalog.BeginLoad(creating, record, present.ID, schema)
 		if errors.Is(err, tablecatalog.ErrLoadDropped) {
 			return errLoadDropped
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/job/jobs"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/storecatalog"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -50,20 +51,22 @@ func (r *rig) create(options protocol.Options) *tablecatalog.Table {
 func (r *rig) pass(d time.Duration) { _ = backoff.Sleep(r.ctx, d) }
 
 // runJobs runs those of the rig's service until the test ends.
-func (r *rig) runJobs() {
+func (r *rig) runJobs() { r.reconcile(r.service.Jobs()) }
+
+func (r *rig) reconcile(source jobs.Source) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var reconciler sync.WaitGroup
 	reconciler.Go(func() {
 		for ctx.Err() == nil {
 			changed := r.node.Meta.Changes()
-			_ = r.service.Jobs().Reconcile(ctx, r.node.Meta.View())
+			_ = source.Reconcile(ctx, r.node.Meta.View())
 			await(ctx, changed, runningStatement{})
 		}
 	})
 	r.t.Cleanup(func() {
 		cancel()
 		reconciler.Wait()
-		require.NoError(r.t, r.service.Jobs().Close(context.Background()))
+		require.NoError(r.t, source.Close(context.Background()))
 	})
 }
 
@@ -357,8 +360,7 @@ func (r *rig) swap() {
 func (r *rig) replace(old, next *tablecatalog.Table, renamed map[string]string) {
 	var change tablecatalog.Change
 	change.Set(old, tablecatalog.RetiredName(old.Name, old.ID), tablecatalog.Lifecycle{Phase: tablecatalog.Retired, Owner: old.Name})
-	predecessor := protocol.Predecessor{ID: uint64(old.ID), Source: 1, Renamed: renamed}
-	change.Set(next, old.Name, tablecatalog.Lifecycle{Predecessors: []protocol.Predecessor{predecessor}})
+	change.Set(next, old.Name, tablecatalog.Lifecycle{Ancestry: r.node.Catalog.Succeed(old, protocol.Predecessor{Source: 1, Renamed: renamed})})
 	require.NoError(r.t, r.node.Catalog.Commit(r.ctx, &change))
 }
 
@@ -440,7 +442,7 @@ func TestChangesOfTheTargetAfterTheCommitActOnTheRowsOfTheLoad(t *testing.T) {
 		renamed, err := r.node.Catalog.Table("u")
 		require.NoError(t, err)
 		var replacement tablecatalog.Change
-		r.node.Catalog.TakeName(&replacement, renamed, "default.v", nil)
+		r.node.Catalog.TakeName(&replacement, renamed, "default.v", tablecatalog.Ancestry{})
 		require.NoError(t, r.node.Catalog.Commit(r.ctx, &replacement))
 		require.Equal(t, []string{"default.v"}, r.node.Catalog.RightsNames(staged))
 		require.NoError(t, finish())

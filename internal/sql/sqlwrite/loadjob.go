@@ -137,6 +137,8 @@ func (j loadJob) Run(ctx context.Context) error {
 			err = s.appendAlone(ctx, j.name)
 		case l.IsStopped:
 			err = s.endReplacedLoad(ctx, l)
+		case l.Swaps != 0:
+			err = s.endLostSwap(ctx, l)
 		default:
 			err = s.removeLoad(ctx, l)
 		}

@@ -3,7 +3,6 @@ package sqlwrite
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // conflictWait is how long a statement waits for the locks of others, and begins again after conflicts.
@@ -47,8 +45,7 @@ var errTooManyConflicts = codedError{code: "40001", err: tableservice.Errorf(tab
 func (s *Service) successor(former *tablecatalog.Table) (*tablecatalog.Table, error) {
 	t, err := s.o.Catalog.ByID(former.ID)
 	if isMissing(err) { // an old table may be dropped at once
-		isFormer := func(p protocol.Predecessor) bool { return p.ID == uint64(former.ID) }
-		if next, _ := s.o.Catalog.Table(former.Name); next != nil && slices.ContainsFunc(next.Lifecycle.Predecessors, isFormer) {
+		if next, _ := s.o.Catalog.Table(former.Name); next != nil && next.Lineage().HasReplaced(former.Identity()) {
 			return next, nil
 		}
 	}

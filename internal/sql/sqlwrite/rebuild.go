@@ -2,33 +2,20 @@ package sqlwrite
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/warning"
-	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/rebuild"
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-const rebuildPoll = 50 * time.Millisecond
-
-// tableRebuild is a rebuild that a statement waits for.
-type tableRebuild struct {
-	service *Service
-	table   *tablecatalog.Table
-	command string
-	shape   protocol.Reshape
-	// keepOld is how long the old table stays. Zero is the default.
-	keepOld time.Duration
-	// unchanged is the sentence that ends an error if the table is as it was. If it is empty, the caller adds one.
-	unchanged string
-}
+const diskFull = "53100"
 
 // authorizeRebuild asks for the rights of a rebuild. A statement needs them also if it finds nothing to change.
 func (s *Service) authorizeRebuild(ctx context.Context, t *tablecatalog.Table) error {
@@ -38,80 +25,120 @@ func (s *Service) authorizeRebuild(ctx context.Context, t *tablecatalog.Table) e
 	return s.checkWritable(t)
 }
 
-// run returns the number of rows that the rebuild has left out. It cancels the rebuild if the caller goes.
-func (r tableRebuild) run(ctx context.Context) (leftOut int64, _ error) {
-	request := protocol.RebuildTable{Name: r.table.Name, Reshape: r.shape, KeepOldMs: r.keepOld.Milliseconds()}
-	return r.runFrom(ctx, func(ctx context.Context) (*protocol.Rebuild, error) { return r.service.o.Rebuilds.Start(ctx, request) })
+// rebuild replaces the load's target, and then closes the load. After an error the table stays as it was, unless [MayHaveChanged]
+// holds for it. If another rebuild runs, it waits for that and then fails with a conflict. command names the statement in a warning.
+func (l *load) rebuild(command string, st rebuild.Statement) error {
+	s := l.service
+	st.Load = l.name
+	err := s.o.Rebuilds.RunStatement(l.ctx, st)
+	l.close()
+	stop, hasStopped := errors.AsType[*rebuild.StopError](err)
+	switch {
+	case errors.Is(err, rebuild.ErrUnknownOutcome):
+		return failure(err, fmt.Sprintf("The statement has made its whole change or none; see 'tidemark table rebuild %s --status'", st.Table.Name), true)
+	case hasStopped:
+		return whyStopped(stop)
+	case errors.Is(err, meta.ConfigConflict):
+		if err := s.awaitNoRebuild(l.ctx, st.Table); err != nil {
+			return err
+		}
+		return conflict(st.Table)
+	case err == nil && st.Table.Options.Lake:
+		warning.Add(l.ctx, "%s has rebuilt table %q, so its lake's history has ended: engines no longer find the earlier snapshots", command, st.Table.Name)
+	}
+	return err
 }
 
-// runFrom is [tableRebuild.run] for a rebuild that start begins.
-func (r tableRebuild) runFrom(ctx context.Context, start func(context.Context) (*protocol.Rebuild, error)) (leftOut int64, _ error) {
-	starting, cancel := detached(ctx)
-	defer cancel()
-	started, err := start(starting)
-	if kind := tableservice.KindOf(err); err != nil && (kind == tableservice.Unavailable || kind == tableservice.TimedOut) {
-		return 0, r.unknown(err)
-	}
-	if err != nil {
-		return 0, r.failed(err)
-	}
-	return r.await(ctx, started)
-}
-
-func (r tableRebuild) await(ctx context.Context, state *protocol.Rebuild) (int64, error) {
-	named := flightrpc.OnRebuild{Name: r.table.Name, TableID: state.TableID}
-	waiting, stop := r.service.o.Tables.Nodes.UntilStopped(ctx)
-	defer stop()
-	startedMs := state.StartedMs
-	for state.State == protocol.RebuildRunning {
-		err := backoff.Sleep(waiting, rebuildPoll)
-		if err == nil {
-			state, err = r.service.o.Rebuilds.Describe(waiting, named)
-		}
-		if err != nil {
-			return 0, r.cancel(ctx, named, err)
-		}
-		if state.StartedMs != startedMs { // which can follow only one that did not swap
-			return 0, r.failed(tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped, and another has begun"))
-		}
-	}
-	if state.State != protocol.RebuildDone {
-		return 0, r.failed(whyStopped(state))
-	}
-	if r.table.Options.Lake {
-		warning.Add(ctx, "%s has rebuilt table %q, so its lake's history has ended: engines find a new Iceberg table under that name, "+
-			"without the earlier snapshots", r.command, r.table.Name)
-	}
-	return state.LeftOut, nil
-}
-
-func whyStopped(state *protocol.Rebuild) error {
+func whyStopped(stop *rebuild.StopError) error {
 	var example string
-	if len(state.Findings) > 0 {
-		example = ": " + state.Findings[0]
+	if len(stop.Findings) > 0 {
+		example = ": " + stop.Findings[0]
 	}
-	if strings.Contains(state.Reason, rebuild.MergeFault) {
-		return invalidAs("23505", "rows have the same key%s", example)
+	switch {
+	case strings.Contains(stop.Reason, rebuild.MergeFault):
+		return invalidAs(uniqueViolation, "rows have the same key%s", example)
+	case strings.HasPrefix(stop.Reason, rebuild.NoSpace):
+		return codedError{code: diskFull, err: tableservice.Errorf(tableservice.Exhausted, "%s", stop.Reason)}
 	}
-	return tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped: %s%s", state.Reason, example)
+	return tableservice.Errorf(tableservice.Aborted, "the rebuild has stopped: %s%s", stop.Reason, example)
 }
 
-func (r tableRebuild) cancel(ctx context.Context, named flightrpc.OnRebuild, cause error) error {
-	ctx, cancel := detached(ctx)
+// awaitNoRebuild returns once a table is not being rebuilt, or has been replaced.
+func (s *Service) awaitNoRebuild(ctx context.Context, t *tablecatalog.Table) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, conflictWait, errTooManyConflicts)
 	defer cancel()
-	if _, err := r.service.o.Rebuilds.Cancel(ctx, named); err != nil {
-		return r.unknown(cause)
+	ctx, stop := s.o.Tables.Nodes.UntilStopped(ctx)
+	defer stop()
+	for {
+		changed := s.o.Meta.Changes()
+		now, err := s.o.Catalog.ByID(t.ID)
+		if err != nil || !now.Lifecycle.Phase.IsRebuilding() {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
-	return r.failed(cause)
 }
 
-func (r tableRebuild) failed(cause error) error {
-	if r.unchanged == "" {
-		return cause
+// afterOthers calls run once the earlier statements on a table have ended, with a load whose target is the table as it is then. It
+// repeats that after a conflict. unchanged ends an error that has left the table as it was.
+func (s *Service) afterOthers(ctx context.Context, t *tablecatalog.Table, unchanged string, run func(*load) error) error {
+	err := conflict(t)
+	for deadline := time.Now().Add(conflictWait); isConflict(err); {
+		if time.Now().After(deadline) {
+			return failure(errTooManyConflicts, unchanged, false)
+		}
+		l := s.newLoad(ctx, t)
+		if err = l.lockLatest(); err == nil {
+			err = s.conflictIfReplaced(l.target, run(l))
+		}
+		l.close()
+		t = l.target
 	}
-	return failure(cause, r.unchanged, false)
+	if err != nil && !MayHaveChanged(err) {
+		return failure(err, unchanged, false)
+	}
+	return err
 }
 
-func (r tableRebuild) unknown(cause error) error {
-	return failure(cause, fmt.Sprintf("A rebuild may still make the whole change, or has; see 'tidemark table rebuild %s --status'", r.table.Name), true)
+// lockLatest locks the load's target or, if that is replaced meanwhile, its successor. It keeps its place in the node's queue.
+// It frees the lock of a primary-key table again: that table's writers wait for the lock, and the swap would wait for them.
+func (l *load) lockLatest() error {
+	s := l.service
+	for {
+		t, err := s.successor(l.target)
+		if err != nil {
+			return err
+		}
+		l.target = t
+		err = s.conflictIfReplaced(t, l.lock())
+		switch {
+		case isConflict(err) && !l.hasRecord:
+		case err == nil && t.Keyed():
+			return l.unlock()
+		default:
+			return err
+		}
+	}
+}
+
+// confirmUnchanged is for a statement that has found nothing to change. An earlier one may have left the table so just before its node
+// was lost, and a recovery could still undo that.
+func (s *Service) confirmUnchanged(ctx context.Context, t *tablecatalog.Table) error {
+	if len(t.Lifecycle.Predecessors) == 0 {
+		return nil
+	}
+	return s.o.Rebuilds.SaveSwap(ctx, t)
+}
+
+// endLostSwap drops the load of a statement that no longer waits for its rebuild. Reads wait for that, so a swap that they then show
+// must be one that a recovery keeps.
+func (s *Service) endLostSwap(ctx context.Context, l tablecatalog.Load) error {
+	if err := s.o.SaveCatalog(ctx); err != nil {
+		return err
+	}
+	return s.removeLoad(ctx, l)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -48,15 +49,16 @@ func (t truncation) run(ctx context.Context, s *Service, session Session) error 
 	}
 	var emptied []string
 	for _, table := range tables {
-		if err := s.o.Tables.Access.AwaitLoads(ctx, table.ID); err != nil { // it may be empty only because their rows are on the way
-			return afterChanging("Emptied", emptied, err)
-		}
-		stopped := s.stoppedLoads(table)
-		if err := s.empty(ctx, table); err != nil {
+		var stopped []tablecatalog.Load
+		err := s.afterOthers(ctx, table, "No row of "+table.Name+" was deleted", func(l *load) error {
+			stopped = s.stoppedLoads(l.target)
+			return l.emptyTarget()
+		})
+		if err != nil {
 			return afterChanging("Emptied", emptied, err)
 		}
 		emptied = append(emptied, table.Name)
-		if err := s.dropStopped(ctx, stopped); err != nil {
+		if err := s.dropStopped(context.WithoutCancel(ctx), stopped); err != nil {
 			return afterChanging("Emptied", emptied, err)
 		}
 	}
@@ -66,14 +68,16 @@ func (t truncation) run(ctx context.Context, s *Service, session Session) error 
 	return nil
 }
 
-func (s *Service) empty(ctx context.Context, t *tablecatalog.Table) error {
-	counted, err := s.o.Tables.Plans.Count(ctx, t.Name, flightrpc.Selection{})
-	if err != nil || counted.Rows == 0 {
+func (l *load) emptyTarget() error {
+	s, t := l.service, l.target
+	counted, err := s.o.Tables.Plans.Count(l.ctx, t.Name, flightrpc.Selection{})
+	if err != nil {
 		return err
 	}
-	unchanged := "No row of " + t.Name + " was deleted"
-	_, err = tableRebuild{service: s, table: t, command: "TRUNCATE", shape: protocol.Reshape{Where: "false"}, unchanged: unchanged}.run(ctx)
-	return err
+	if counted.Rows == 0 {
+		return s.confirmUnchanged(l.ctx, t)
+	}
+	return l.rebuild("TRUNCATE", rebuild.Statement{Table: t, Shape: protocol.Reshape{Where: "false"}})
 }
 
 // dropStopped ends loads whose target no longer has any of their rows, so that a retry cannot double them.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -62,6 +63,32 @@ func TestPostgres_ACopySurvivesARebuildAndFailsWholeAfterAPurge(t *testing.T) {
 	f.awaitStaged(false)
 	require.Regexp(t, "purge.* Rows stored before that: 0", finish())
 	f.expect("select count(*) from t", "[[5001]]")
+}
+
+func TestPostgres_AWriterAndACopyGoOnAfterTheirTableWasReplacedAndDropped(t *testing.T) {
+	t.Parallel()
+	f := startPostgresWithLog(t, nodetest.New(t))
+	w := f.writer(tableclient.WriterOptions{})
+	require.NoError(t, errors.Join(w.Write(f.rows(people, `[2,"early"]`)), w.Flush()))
+	data, sender := io.Pipe()
+	copied, copier := make(chan error, 1), f.connect("")
+	go func() {
+		_, err := copier.PgConn().CopyFrom(f.ctx, data, "copy t from stdin")
+		copied <- errors.Join(err, data.Close())
+	}()
+	_, err := io.WriteString(sender, "3\tearly\n")
+	require.NoError(t, err)
+
+	for range 20 { // more than the table lists
+		f.expect("insert into t values (4, 'gone')", "[]", "truncate t", "[]")
+		state, err := f.DescribeRebuild(f.ctx, "t")
+		require.NoError(t, err)
+		require.NoError(t, f.DropTable(f.ctx, state.OldTable))
+	}
+	require.NoError(t, errors.Join(w.Write(f.rows(people, `[5,"late"]`)), w.Close()))
+	_, err = io.WriteString(sender, strings.Repeat("7\t"+strings.Repeat("x", 1000)+"\n", stagedLines))
+	require.NoError(t, errors.Join(err, sender.Close(), <-copied))
+	f.expect("select count(*) from t", "[[5002]]")
 }
 
 func TestPostgres_AStoppedLoadSurvivesAPurgeAndEndsWithTruncate(t *testing.T) {

@@ -108,7 +108,7 @@ func TestPostgres_ADumpLoadsWithItsKeysUnlessTheyRepeat(t *testing.T) {
 		SELECT pg_catalog.setval('public.city_id_seq', 2, true);`)
 	require.NoError(t, err)
 	_, err = f.db.Exec(f.ctx, "alter table public.city add primary key (name)")
-	require.Regexp(t, `"Oslo".* has all its rows, and no primary key \(SQLSTATE 23505`, err)
+	require.Regexp(t, `"Oslo".* has all its rows, and no primary key from this statement \(SQLSTATE 23505`, err)
 	f.expect(
 		"alter table only public.city add constraint city_pkey primary key (id)", "[]", "insert into public.city values (2, 'Bergen')", "23505",
 		"insert into public.city (id) values (3)", "42000", "select name from public.city order by id", "[[Oslo] [Oslo]]", "show search_path", "[[]]",

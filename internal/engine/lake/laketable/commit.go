@@ -1,6 +1,7 @@
 package laketable
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -62,7 +63,7 @@ func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, po
 	now, setsBack := t.commitTime(policy)
 	changes = slices.DeleteFunc(slices.Clone(changes), Change.Empty)
 	needsSnapshot := len(changes) > 0 || t.moved() || t.pointer == "" || t.metadata.CurrentSchemaID != int(def.newest().ID)
-	needsSnapshot = needsSnapshot || (def.Incomplete && len(t.metadata.Snapshots) > 1)
+	needsSnapshot = needsSnapshot || (def.Incomplete && len(t.metadata.Snapshots) > 1) || !t.continues(def.Replaces)
 	expires := len(keptSnapshots(t.metadata.Snapshots, now, def, policy)) < len(t.metadata.Snapshots)
 	isCheckpoint := !needsSnapshot && !t.emptied && t.NeedsCheckpoint(def, policy)
 	needsSnapshot = needsSnapshot || isCheckpoint || t.emptied || t.recallsRemovedFiles(now, policy)
@@ -77,6 +78,7 @@ func (t *Table) Commit(ctx context.Context, def Definition, changes []Change, po
 	if err := c.skipLaterVersions(ctx); err != nil {
 		return nil, err
 	}
+	next.takeOver(def.Replaces)
 	c.rewrites = t.moved() || (t.emptied && !t.continued) || def.Incomplete
 	c.grace = policy.Grace
 	if t.needsRevision() {
@@ -183,7 +185,7 @@ func (c *commit) followSchema(def Definition) (err error) {
 	m.LastPartitionID = iceberg.PartitionDataIDStart + len(c.layout.partitions) - 1
 	switch {
 	case c.base.pointer == "":
-		m.UUID = uuid.NewV4().String()
+		m.UUID = cmp.Or(m.UUID, uuid.NewV4().String())
 	case m.CurrentSchemaID == c.layout.schema.ID:
 		return nil
 	case !c.base.rewritten && !c.base.emptied:

@@ -26,6 +26,8 @@ type Definition struct {
 	// Incomplete is set while the table is being filled to replace another. Each commit then expires all earlier versions, so that no
 	// reader can travel to one later.
 	Incomplete bool
+	// Replaces is zero, or names the table that this one is to replace. A commit then takes its UUID, and a later version than it has.
+	Replaces Identity
 }
 
 func (d Definition) newest() arrowcast.Version { return d.Versions[len(d.Versions)-1] }

@@ -52,6 +52,7 @@ const (
 	ActionRenameTable           = "rename_table"
 	ActionSwapTables            = "swap_tables"
 	ActionDrainWrites           = "drain_writes"   // between nodes, before a rebuild's swap
+	ActionIsReading             = "is_reading"     // between nodes, before a discarded table is dropped; takes [OnTableID], and returns a boolean
 	ActionSealBucket            = "seal_bucket"    // likewise
 	ActionBucketSources         = "bucket_sources" // likewise
 )
@@ -100,6 +101,8 @@ type SealedBucket struct {
 	Sources []string `json:"sources,omitempty"`
 	// ClientEnd is the offset after the last row or change that a client has written, even if that is trimmed. It is 0 if none is known.
 	ClientEnd int64 `json:"client_end,omitempty"`
+	// Writers has the ids, without their epochs, of the writers whose batches the bucket would recognise. Release 0.11.0 sends none.
+	Writers []int64 `json:"writers,omitempty"`
 }
 
 // The actions on views. Unless noted, one takes a [protocol.Named] and returns a [protocol.View].

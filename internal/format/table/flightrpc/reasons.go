@@ -27,6 +27,7 @@ const (
 	ReasonViewStopped  = "view_stopped"  // a view is paused, or cannot finish a round
 	ReasonConflict     = "conflict"      // rows that a write has read have changed, and it has stored nothing
 	ReasonOutdated     = "outdated"      // a job that fills the table needs a person, or has not finished its first copy
+	ReasonSealed       = "sealed"        // a rebuild has paused the bucket, which has stored neither this batch nor a later one of the call
 	ReasonNoSQL        = "no_sql"        // the node has no SQL worker
 )
 

@@ -13,18 +13,56 @@ import (
 // Renames maps the former names of columns to their present ones.
 type Renames map[string]string
 
-// RenamesSince returns how the columns of the table with an id were renamed by the rebuilds that have replaced it. It returns false
-// if the id is none of the predecessors.
-func RenamesSince(predecessors []protocol.Predecessor, id uint64) (Renames, bool) {
-	at := slices.IndexFunc(predecessors, func(p protocol.Predecessor) bool { return p.ID == id })
+// Identity names a table, and its place among the tables that rebuilds put in each other's place. See [protocol.Table].
+// If Lineage is 0, only the ID is known.
+type Identity struct {
+	ID, Lineage uint64
+	Generation  int64
+}
+
+// Lineage is what a table knows of those that it has replaced.
+type Lineage struct {
+	Identity
+	Predecessors []protocol.Predecessor
+}
+
+// LineageOf returns the lineage in a table's description.
+func LineageOf(t *protocol.Table) Lineage {
+	return Lineage{ID: t.ID, Lineage: t.Lineage, Generation: t.Generation, Predecessors: t.Predecessors}
+}
+
+// Since returns the listed predecessors from a former table on. It returns false unless the table has replaced that one.
+func (l Lineage) Since(former Identity) ([]protocol.Predecessor, bool) {
+	at := slices.IndexFunc(l.Predecessors, func(p protocol.Predecessor) bool { return p.ID == former.ID })
+	if at < 0 && former.Lineage != 0 && former.Lineage == l.Lineage {
+		at = slices.IndexFunc(l.Predecessors, func(p protocol.Predecessor) bool { return p.Generation >= former.Generation })
+	}
 	if at < 0 {
 		return nil, false
 	}
+	return l.Predecessors[at:], true
+}
+
+// HasReplaced reports whether the table has taken the place of a former one, through any number of rebuilds.
+func (l Lineage) HasReplaced(former Identity) bool {
+	_, has := l.Since(former)
+	return has
+}
+
+// RenamesSince returns how rebuilds have renamed the columns of a former table. It returns false unless the table has replaced that one.
+func (l Lineage) RenamesSince(former Identity) (Renames, bool) {
+	replaced, has := l.Since(former)
 	var all Renames
-	for _, p := range predecessors[at:] {
+	for _, p := range replaced {
 		all = all.Then(p.Renamed)
 	}
-	return all, true
+	return all, has
+}
+
+// IsCopyOf reports whether the table has replaced a former one, and each rebuild since has copied rows, rather than got them from a job.
+func (l Lineage) IsCopyOf(former Identity) bool {
+	replaced, has := l.Since(former)
+	return has && !slices.ContainsFunc(replaced, func(p protocol.Predecessor) bool { return p.Source == 0 })
 }
 
 // Then returns the effect of r followed by later.

@@ -116,7 +116,7 @@ func (r *round) open(ctx context.Context) (err error) {
 		}
 	}
 	if r.state.Version == 0 && r.table.Options.Lake { // stored before any file is written, so that a drop finds them
-		if err := r.swap(ctx, lakestate.State{Prefix: newPrefix(r.table.Name), Backfilling: r.table.Lifecycle.LakeAdded}); err != nil {
+		if err := r.swap(ctx, lakestate.State{Prefix: newPrefix(cmp.Or(r.table.Lifecycle.Owner, r.table.Name)), Backfilling: r.table.Lifecycle.LakeAdded}); err != nil {
 			return err
 		}
 	}
@@ -156,8 +156,12 @@ func (r *round) commit(ctx context.Context, changes []laketable.Change, complete
 	}
 	definition := r.host.definition(r.table)
 	definition.Incomplete = definition.Incomplete || r.state.Backfilling
+	var err error
+	if definition.Replaces, err = r.replacedLake(ctx); err != nil {
+		return err
+	}
 	var next *laketable.Table
-	err := r.host.committing(ctx, func() (err error) {
+	err = r.host.committing(ctx, func() (err error) {
 		next, err = r.lake.Commit(ctx, definition, changes, r.commitPolicy())
 		return err
 	})
@@ -167,6 +171,34 @@ func (r *round) commit(ctx context.Context, changes []laketable.Change, complete
 		return err
 	}
 	return r.publish(ctx, next, complete)
+}
+
+// replacedLake returns the identity that the lake of a rebuild's staged table takes over. It is zero for any other, and if the old
+// lake is damaged, which a rebuild may be meant to end.
+func (r *round) replacedLake(ctx context.Context) (none laketable.Identity, _ error) {
+	if r.table.Lifecycle.Phase != tablecatalog.Staged {
+		return none, nil
+	}
+	view := r.host.o.Meta.View()
+	owner, exists := view.Table(r.table.Lifecycle.Owner)
+	if !exists || owner.ID == r.table.ID { // the swap has just happened
+		return none, nil
+	}
+	state, err := lakestate.Get(view, owner.ID)
+	if err != nil || !state.Published() {
+		return none, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	storage, err := r.host.storage(ctx, state.Prefix)
+	if err != nil {
+		return none, err
+	}
+	identity, err := laketable.ReadIdentity(ctx, storage, pointerOf(state))
+	if laketable.IsStoreFailure(err) {
+		return none, err
+	}
+	return identity, nil
 }
 
 // publish makes the next version of the lake its current one.

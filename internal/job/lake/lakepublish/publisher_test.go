@@ -275,6 +275,22 @@ func TestTheCopyIsMadeAnewForARestoredOrRecreatedTable(t *testing.T) {
 	require.Equal(t, "b", f.catalog.table.Properties[uuidProperty])
 }
 
+func TestTheCopyGoesOnAfterARebuildUnlessItsPartitionsDiffer(t *testing.T) {
+	f := newFixture(t)
+	f.set("a", 1)
+	f.step()
+	first := f.catalog.table
+	f.set("a", 13)
+	f.ours.Location = "rebuilt"
+	require.True(t, f.ours.continues(first))
+	require.Equal(t, " 13", f.step())
+
+	f.set("a", 25)
+	f.ours.Location = "rebuilt again"
+	f.ours.Specs[0].Fields[0].Transform = "month"
+	require.False(t, f.ours.continues(f.catalog.table))
+}
+
 func TestATableDroppedDuringAnOutageIsRemovedAfterARestart(t *testing.T) {
 	f := newFixture(t)
 	f.set("a", 1)

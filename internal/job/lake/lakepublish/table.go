@@ -27,6 +27,7 @@ type object = map[string]any
 // metadata is what publishing needs of an Iceberg metadata file.
 type metadata struct {
 	UUID            string            `json:"table-uuid"`
+	Location        string            `json:"location"`
 	LastSequence    int64             `json:"last-sequence-number"`
 	LastUpdatedMs   int64             `json:"last-updated-ms"`
 	LastColumnID    int               `json:"last-column-id"`
@@ -202,6 +203,11 @@ func (m *metadata) continues(theirs *metadata) bool {
 	published := theirs.snapshot(theirs.CurrentSnapshot)
 	if published == nil {
 		return true
+	}
+	// A rebuild keeps the UUID in another location, and may give the ids of columns and partition fields to others.
+	isRebuilt := !strings.HasPrefix(published.ManifestList, m.Location)
+	if isRebuilt && (theirs.schemaID(m.schema()) < 0 || !slices.Equal(theirs.spec().Fields, m.spec().Fields)) {
+		return false
 	}
 	current := m.snapshot(m.CurrentSnapshot)
 	return current != nil && (current.ID == published.ID || current.Sequence > theirs.LastSequence)

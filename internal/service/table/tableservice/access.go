@@ -112,7 +112,10 @@ func (s *Access) authorizeRead(ctx context.Context, call, name string) error {
 	if err := s.catchUpToRead(ctx, name); err != nil {
 		return err
 	}
-	return s.authorize(ctx, call, name)
+	if err := s.authorize(ctx, call, name); err != nil {
+		return err
+	}
+	return s.checkNotDiscarded(name)
 }
 
 // authorizeFill asks for the rights to create a table and write to it.

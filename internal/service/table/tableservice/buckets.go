@@ -234,6 +234,12 @@ func (s *Buckets) SealBucket(ctx context.Context, body flightrpc.SealBucket) (fl
 		err = s.tablets.CloseSealed(ctx, bucketID(body.Bucket))
 	}
 	result := flightrpc.SealedBucket{End: final.End, Rows: rows, ClientEnd: final.UnsourcedEnd}
+	inheritedEnd := s.meta.View().InheritedEnd(bucketID(body.Bucket))
+	for writer, offset := range final.LastBatches {
+		if offset >= inheritedEnd {
+			result.Writers = append(result.Writers, writer)
+		}
+	}
 	for _, source := range final.Sources {
 		result.Sources = append(result.Sources, source.Text())
 	}

@@ -53,6 +53,7 @@ func mayDescribeDatabase(ctx context.Context, name string) bool {
 
 func (s *Catalog) allNames(database string) []string {
 	names := append([]string{}, s.catalog.Names(database)...)
+	names = slices.DeleteFunc(names, s.access.isDiscarded)
 	if database == protocol.KafkaDatabase && s.topics != nil {
 		for _, topic := range s.topics.Names() {
 			names = append(names, database+"."+topic)
@@ -222,7 +223,8 @@ func (s *Catalog) describeNewest(name string, maxBuckets int) (d *protocol.Table
 		return nil, 0, err
 	}
 	d = &protocol.Table{
-		Name: protocol.FullName(name), ID: uint64(t.ID), CreatedMs: t.CreatedMs, Options: t.Options, Predecessors: t.Lifecycle.Predecessors,
+		Name: protocol.FullName(name), ID: uint64(t.ID), CreatedMs: t.CreatedMs, Options: t.Options,
+		Lineage: t.Identity().Lineage, Generation: t.Identity().Generation, Predecessors: t.Lifecycle.Predecessors,
 	}
 	for _, v := range t.Versions {
 		d.Schemas = append(d.Schemas, protocol.Schema{Schema: v.Schema})

@@ -33,8 +33,9 @@ func (s *Access) checkRemaining(t *tablecatalog.Table, read arrowcast.Version) e
 	if err != nil {
 		return err
 	}
-	if _, isReplaced := routing.RenamesSince(present.Lifecycle.Predecessors, uint64(t.ID)); !isReplaced { // a capture has set it aside
-		return nil
+	if !present.Lineage().HasReplaced(routing.Identity{ID: uint64(t.ID)}) { // an earlier release has forgotten it
+		return Errorf(Precondition, "table %q cannot be read, since it is no longer known which of its columns were dropped from %q; read that table",
+			t.Name, present.Name)
 	}
 	remaining := t.Remaining(present)
 	var lost []string

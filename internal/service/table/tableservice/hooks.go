@@ -28,6 +28,8 @@ type Hooks struct {
 	BeforeColumnRemoval hooks.List[func(context.Context, *tablecatalog.Table)]
 	// BeforePartitionDrop runs in [DDL.DropPartition].
 	BeforePartitionDrop hooks.List[PartitionDropFunc]
+	// FreeSpace runs before rows are refused for lack of disk space. It reports whether it has deleted anything.
+	FreeSpace hooks.List[func(context.Context) bool]
 
 	// A purge calls the others. EraseErrors makes jobs forget their last errors, which may quote rows.
 	EraseErrors hooks.List[func(context.Context, *tablecatalog.Table) error]

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
@@ -85,9 +86,56 @@ func (s *Access) AwaitInterruptedLoads(ctx context.Context, name string) error {
 	return s.awaitLoads(ctx, loads)
 }
 
+// awaitLostSwap waits while the outcome of a statement that replaces a table is open, and its node does not answer. The client may
+// have lost that node, and decides by what it reads whether to repeat the statement.
+func (s *Access) awaitLostSwap(ctx context.Context, name string) error {
+	changed := s.meta.Changes()
+	view := s.meta.View()
+	l, isOpen := s.openSwap(view, name)
+	if !isOpen || (l.HasLiveNode(view) && !s.nodes.isUnreachable(ctx, l.Node)) {
+		return nil
+	}
+	timeout := time.After(interruptedLoadWait)
+	for lost := l.Staged; isOpen && l.Staged == lost; l, isOpen = s.openSwap(s.meta.View(), name) {
+		select {
+		case <-changed:
+		case <-timeout:
+			return Errorf(Unavailable, "it is not settled yet whether a statement has changed table %q, since its node does not answer", name)
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		changed = s.meta.Changes()
+	}
+	return nil
+}
+
+// openSwap returns the load of a statement whose swap may be on its way, or may not be saved for a recovery yet. Only the statement's
+// node proposes the swap, and only for a sealed table. The load is dropped after the save.
+func (s *Access) openSwap(view *meta.State, name string) (_ tablecatalog.Load, isOpen bool) {
+	stored, exists := view.Table(name)
+	loads := slices.DeleteFunc(tablecatalog.Loads(view), func(l tablecatalog.Load) bool { return l.Swaps == 0 })
+	if !exists || len(loads) == 0 {
+		return tablecatalog.Load{}, false
+	}
+	t, err := s.catalog.AsOf(view, stored.ID)
+	if err != nil { // which the read reports
+		return tablecatalog.Load{}, false
+	}
+	for _, l := range loads {
+		mayArrive := l.Swaps == t.ID && t.Lifecycle.Phase == tablecatalog.Sealed && l.HasLiveNode(view)
+		if mayArrive || t.Lineage().HasReplaced(routing.Identity{ID: uint64(l.Swaps)}) {
+			return l, true
+		}
+	}
+	return tablecatalog.Load{}, false
+}
+
 // awaitLoadsToRead returns once the loads into a table that this node knows as committed have ended. It gives up only on one that
 // has lost its client or its node.
 func (s *Access) awaitLoadsToRead(ctx context.Context, name string) error {
+	if err := s.awaitLostSwap(ctx, name); err != nil {
+		return err
+	}
 	view := s.meta.View()
 	t, exists := view.Table(name)
 	if !exists {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -102,7 +103,8 @@ func errSealed(t *tablecatalog.Table) error {
 	if t.Lifecycle.Phase == tablecatalog.Retired {
 		return errReplaced(t)
 	}
-	return Errorf(Unavailable, "writes to table %q wait until its rebuild has swapped it", t.Name)
+	err := Errorf(Unavailable, "writes to table %q wait until its rebuild has swapped it", t.Name)
+	return flightrpc.WithReasons(err, flightrpc.Reason{Code: flightrpc.ReasonSealed})
 }
 
 func errReplaced(t *tablecatalog.Table) error {
@@ -166,7 +168,7 @@ func (w *Writer) moveToSuccessor(ctx context.Context, cause error) error {
 	if err != nil || w.command.SchemaID != nil || w.options.Table != 0 {
 		return cause
 	}
-	renames, follows := routing.RenamesSince(successor.Lifecycle.Predecessors, uint64(w.table.ID))
+	renames, follows := successor.Lineage().RenamesSince(w.table.Identity())
 	if !follows {
 		return cause
 	}

@@ -58,6 +58,7 @@ type Scans struct {
 	scansAhead   atomic.Int64 // that may hold rows which they have decoded ahead
 	undoBytes    atomic.Int64 // of the keys that reads at offsets hold
 	maxUndoBytes int64
+	scanned      scannedTables
 	// A forwarded scan waits for another node's largeRows, so it must not hold any of this node's.
 	largeRows, forwardedRows *largeRows
 }
@@ -78,6 +79,9 @@ func (s *Scans) Scan(ctx context.Context, ticket flightrpc.Scan, out Output) (er
 	table, err := s.access.tableOf(ctx, ticket.Op, ticket.Bucket)
 	if err != nil {
 		return err
+	}
+	if table != nil && ticket.Op == flightrpc.OpScan {
+		defer s.noteScan(table.ID)()
 	}
 	out = readableOutput(ctx, table, out)
 	if ticket.Pinned && ticket.Op == flightrpc.OpScan && ticket.Offset != nil && ticket.To != nil && *ticket.Offset == *ticket.To {

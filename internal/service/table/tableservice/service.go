@@ -142,6 +142,7 @@ func New(o Options) *Service {
 	s.Writes = &Writes{
 		access: access, nodes: nodes, meta: o.Meta, catalog: o.Catalog, tablets: o.Tablets, lake: lake, statistics: s.Buckets.statistics,
 		newWriterID: o.NewWriterID, spaceError: o.CheckSpace, admit: o.Admit, disableAutoCreate: o.DisableAutoCreate, active: map[meta.TableID]int{},
+		hooks: hooks,
 	}
 	s.DDL = &DDL{
 		access: access, nodes: nodes, buckets: s.Buckets, listing: s.Catalog, scans: s.Scans, followers: s.Followers, catalog: o.Catalog, lake: lake,

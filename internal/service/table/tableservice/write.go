@@ -36,6 +36,7 @@ type Writes struct {
 	meta              *meta.Log
 	catalog           *tablecatalog.Catalog
 	tablets           *tablethost.Host
+	hooks             *Hooks
 	lake              Lake            // may be nil
 	statistics        *logstats.Cache // may be nil
 	newWriterID       func(context.Context) (int64, error)
@@ -211,7 +212,13 @@ func (s *Writes) checkSpace(bytes, later int64) error {
 	if s.spaceError == nil {
 		return nil
 	}
-	if err := s.spaceError(bytes, later); err != nil {
+	err := s.spaceError(bytes, later)
+	for _, free := range s.hooks.FreeSpace.All() {
+		if err != nil && free(s.nodes.life) {
+			err = s.spaceError(bytes, later)
+		}
+	}
+	if err != nil {
 		return Errorf(Exhausted, "%v", err)
 	}
 	return nil

@@ -43,6 +43,19 @@ func (h *Host) Erase(ctx context.Context, table meta.TableID) (left []string, er
 	return left, err
 }
 
+// EraseGarbage deletes the objects of the dropped tables, and all others that nothing refers to, without their grace period.
+func (h *Host) EraseGarbage(ctx context.Context) error {
+	engine, err := h.o.Streams.Engine(ctx)
+	if err != nil {
+		return err
+	}
+	if !h.awaitDestroyed(ctx) {
+		return fmt.Errorf("%w: the buckets of a dropped table have not been deleted yet", ErrUnavailable)
+	}
+	_, err = engine.Erase(ctx)
+	return err
+}
+
 // awaitDestroyed reports whether the buckets that have been dropped are gone, after waiting for that.
 func (h *Host) awaitDestroyed(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, droppedWait)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
@@ -13,7 +14,8 @@ import (
 // The swap of a statement moves closed streams to the new table; see [meta.MovePartitions].
 
 // errStaysClosed is no [logtablet.ErrSealed], which would tell a writer that the bucket lacks its batch.
-var errStaysClosed = fmt.Errorf("%w: writes wait until a rebuild has swapped its table", ErrUnavailable)
+var errStaysClosed = flightrpc.WithReasons(fmt.Errorf("%w: writes wait until a rebuild has swapped its table", ErrUnavailable),
+	flightrpc.Reason{Code: flightrpc.ReasonSealed})
 
 // CloseSealed closes a bucket of a sealed log that this node leads, once its holders have released it. After a success, the metadata
 // has all its rows and the snapshot of its writers. Callers do not open it again while its table is sealed.

@@ -92,7 +92,9 @@ class Description:
     placements: list[Document]
     topic_id: str
     omitted_buckets: int = 0  # those of old partitions, which placements lacks
-    predecessors: Sequence[Document] = ()  # the tables that rebuilds have replaced, the oldest first
+    lineage: int = 0  # the same for all tables that rebuilds have put in each other's place
+    generation: int = 0  # numbers those from 1
+    predecessors: Sequence[Document] = ()  # some of those tables, the oldest first: the latest, and all whose columns were renamed
     read_warnings: Sequence[Document] = ()  # each has a message, a column if it is only for reads of that, and a refusal if they fail
     delete_warnings: Sequence[str] = ()
     hidden_columns: Sequence[str] = ()  # those of a view or a capture that SQL shows only where they are named
@@ -114,12 +116,19 @@ class Description:
     def primary_key(self) -> list[str]:
         return list(self.options.get("primary_key", []))
 
-    def renames_since(self, table_id: int) -> list[dict[str, str]] | None:
-        """Returns how each rebuild since a table has renamed columns, or None unless this table has replaced that."""
+    def renames_since(self, former: Description) -> list[dict[str, str]] | None:
+        """Returns how rebuilds since a former table have renamed columns, or None unless this table has replaced that."""
+        is_same_lineage = former.lineage != 0 and former.lineage == self.lineage
+        for i, predecessor in enumerate(self.predecessors):
+            if predecessor["id"] == former.id or (is_same_lineage and predecessor.get("generation", 0) >= former.generation):
+                return [later.get("renamed", {}) for later in self.predecessors[i:]]
+        return None
+
+    def may_have_replaced(self, table_id: int) -> bool:
+        """Goes by an id alone. Ids rise, so those of the predecessors that are no longer listed lie within the lineage's."""
         ids = [predecessor["id"] for predecessor in self.predecessors]
-        if table_id not in ids:
-            return None
-        return [predecessor.get("renamed", {}) for predecessor in self.predecessors[ids.index(table_id) :]]
+        has_unlisted = self.generation - 1 > sum("generation" in predecessor for predecessor in self.predecessors)
+        return table_id in ids or (has_unlisted and self.lineage <= table_id < self.id)
 
 
 def refuse_outdated(table: Description) -> None:
@@ -413,6 +422,8 @@ class Connection:
             retyped_columns=table.get("retyped_columns", ()),
             quotient_columns=table.get("quotient_columns", ()),
             text_types=table.get("text_types", {}),
+            lineage=table.get("lineage", 0),
+            generation=table.get("generation", 0),
             predecessors=table.get("predecessors", ()),
             read_warnings=table.get("read_warnings", ()),
             delete_warnings=table.get("delete_warnings", ()),

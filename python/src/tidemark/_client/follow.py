@@ -49,7 +49,7 @@ def _replaced(table: Description) -> ReplacedError:
 
 def _describe_again(connection: Connection, known: Description) -> Description:
     table = connection.describe_whole(known.name)
-    if table.renames_since(known.id) is not None:
+    if table.renames_since(known) is not None:
         raise _replaced(table)
     if table.identity != known.identity:
         raise NotFoundError(f"{table.name} was deleted and created again, or swapped with another; {_FOLLOW_AGAIN}")
@@ -122,7 +122,8 @@ class Follower:
             return {_key(self._table, bucket): end["offset"] for bucket, end in zip(buckets, ends, strict=True)}
         if not isinstance(start, Mapping):
             raise InvalidError(f'start is "earliest", "latest" or the position of a follower, not {start!r}')
-        if any(key.startswith(f"{before['id']}/") for key in start for before in self._table.predecessors):
+        ids = {key.partition("/")[0] for key in start}
+        if any(each.isdecimal() and self._table.may_have_replaced(int(each)) for each in ids):
             raise _replaced(self._table)
         if not all(key.startswith(f"{self._table.identity}/") for key in start):
             cause = f"the position is of another table, or {self._table.name} was deleted and created again"

@@ -219,7 +219,7 @@ class Writer:
                     return
                 rows = pa.Table.from_batches(refused)
             successor = self._connection.describe(self._table.name)
-            renames = successor.renames_since(self._table.id)
+            renames = successor.renames_since(self._table)
             if renames is None:
                 raise NotFoundError(f"table {self._table.name} was dropped and created again")
             self._bind(successor)
@@ -238,7 +238,7 @@ class Writer:
 
     def _is_replaced(self) -> bool:
         with suppress(NotFoundError):
-            return self._connection.describe(self._table.name).renames_since(self._table.id) is not None
+            return self._connection.describe(self._table.name).renames_since(self._table) is not None
         return False
 
     def _try_enqueue(self, rows: pa.Table) -> bool:
