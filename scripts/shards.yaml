@@ -599,6 +599,14 @@ shards:
         env: RUNS=1
         nightly: RUNS=4
 
+  - name: sql-statements
+    about: hundreds of statements on logs with lakes and views, beside open writers, through kills and recoveries of three nodes with S3
+    steps:
+      - tests: [interop/cluster/statements_test.go]
+        flags: -count $RUNS
+        env: RUNS=1
+        nightly: RUNS=3
+
   - name: sql-dbt
     about: plain views, the adapter for dbt, and its tutorial
     needs: [micromamba]

@@ -22,7 +22,10 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	runIfChild()
+	goleak.VerifyTestMain(m)
+}
 
 // patience bounds what a test waits for when something is wrong.
 const patience = 5 * time.Minute
