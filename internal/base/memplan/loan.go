@@ -4,7 +4,7 @@ package memplan
 // is for garbage, and for what other parts allocate before the borrower has noticed them.
 const maxLoanEighths, lendingPercent = 3, 66
 
-// Loan returns how many bytes the row cache of primary-key buckets may hold beyond its share, while the process needs so many
+// Loan returns how many bytes the row cache and buffers of primary-key buckets may hold beyond their shares, while the process needs so many
 // without that loan. It is 0 without a limit.
 func (p Plan) Loan(needed int64) int64 {
 	if p.limit == 0 {

@@ -3,15 +3,19 @@ package kvtablet
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"log/slog"
 	"math"
 	"math/rand/v2"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/base/memwatch"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // cachedOf returns how many of the rows a view has, and checks their values.
@@ -147,4 +151,52 @@ func TestNothingIsBorrowedUnlessTheRuntimeHasALimit(t *testing.T) {
 	r.usage.Limit = 0
 	r.store(numberedRows(15_000))
 	require.LessOrEqual(t, int64(heldBytes(t, r.env.rows)), r.env.rows.share)
+}
+
+func TestFullBuffersBorrowIdleMemoryAndReturnItWithoutAWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "", protocol.Options{})
+		env := r.options.Env
+		env.stopBorrowing()
+		env.plan = memplan.New(lendingLimit)
+		env.maxBufferBytes = 2 * bufferPageBytes
+		require.NoError(t, r.reopen())
+		keys := 0
+		write := func(rows int) {
+			var text strings.Builder
+			for range rows {
+				keys++
+				fmt.Fprintf(&text, `[%d,"%0100d"]`, keys, keys)
+			}
+			r.upsert("k s", text.String())
+			synctest.Wait()
+		}
+		collect := func(othersNeed int64) int64 {
+			needed := othersNeed + env.rows.allocated.Load() - env.rows.share + env.bufferedOnLoan.Load()
+			env.borrowIdleMemory(memwatch.Usage{Limit: lendingLimit, Needed: uint64(needed)})
+			synctest.Wait()
+			return env.bufferedOnLoan.Load()
+		}
+		const little, much = lendingLimit / 8, lendingLimit * 2 / 3
+		env.rows.share = 0
+		env.rows.openBytes.Add(lendingLimit) // more than a loan holds
+
+		write(10)
+		collect(little)
+		require.Zero(t, r.rows.bufferLoan.Load(), "it has not filled a buffer")
+		write(2000)
+		collect(little)
+		write(4000)
+		require.Greater(t, collect(little), env.maxBufferBytes)
+		require.Greater(t, r.counters.BorrowedBytes.Load(), env.maxBufferBytes)
+		require.LessOrEqual(t, env.buffered.Load(), env.maxBufferBytes, "a loan does not shrink the block cache")
+
+		require.Zero(t, collect(much))
+		require.Zero(t, env.buffered.Load())
+		require.Len(t, strings.Fields(r.current()), keys)
+
+		env.rows.openBytes.Store(lendingLimit / 4)
+		collect(little)
+		require.Zero(t, r.rows.bufferLoan.Load(), "rows that fit the row cache come first")
+	})
 }

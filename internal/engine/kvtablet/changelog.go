@@ -44,6 +44,8 @@ func (c *changelog) applyDurable() {
 		if u == nil {
 			select {
 			case <-c.prewrite.wake:
+			case <-c.rows.loanReduced:
+				_ = c.rows.flushIfFull() // which fails only if the tablet stops
 			case <-c.life.ctx.Done():
 			}
 			continue

@@ -47,7 +47,8 @@
 // their integers packed, which saves as much as zstd would on numeric rows without tripling the cost of an uncached read.
 //
 // A row cache saves reads of the files. It borrows idle memory: after each garbage collection it is resized to what the rest of the
-// process leaves, so no other part has to ask for memory back.
+// process leaves, so no other part has to ask for memory back. So do the buffers of tablets that fill them, and a tablet whose loan
+// shrinks flushes without waiting for a write.
 //
 // Pebble never merges files whose keys do not overlap, as with rising keys. So small neighbours are merged before a snapshot, which
 // then uploads the new files and the changes to their list.

@@ -41,13 +41,14 @@ const (
 // Counters accumulate what KV tablets have done.
 type Counters struct {
 	WrittenRows, LookedUpKeys, Snapshots, UploadedBytes, RestoredBytes, ReplayedRows atomic.Int64
-	// BorrowedBytes is what the row cache held beyond its share at the last garbage collection.
+	// BorrowedBytes is what the row cache and the buffers held beyond their shares at the last garbage collection.
 	BorrowedBytes atomic.Int64
 }
 
 // Env is the directory and the memory that a node's KV tablets share. An eighth of the memory is for prewrite buffers, and
 // three eighths for the row cache. The other half is Pebble's block cache, which gives up what buffers, key filters and downloads take. Buffers
-// take at most three quarters of it, or minBufferBytes each if that is more, and filters a quarter. The row cache also borrows idle memory.
+// take at most three quarters of it, or minBufferBytes each if that is more, and filters a quarter. The row cache and the
+// buffers also borrow idle memory.
 type Env struct {
 	fs       vfs.FS
 	dir      string
@@ -74,10 +75,11 @@ type Env struct {
 	minBlockBytes                  int64
 	minIngestBytes                 int
 
-	buffered      atomic.Int64 // bytes that buffers hold
-	filterBytes   atomic.Int64 // changed under mu
-	snapshotBytes atomic.Int64 // of the open tablets
-	reserved      reservation
+	buffered       atomic.Int64 // bytes that buffers hold within their own sizes
+	bufferedOnLoan atomic.Int64 // and beyond those
+	filterBytes    atomic.Int64 // changed under mu
+	snapshotBytes  atomic.Int64 // of the open tablets
+	reserved       reservation
 
 	mu              sync.Mutex
 	freeBufferBytes int64                  // that no tablet may fill
@@ -122,15 +124,15 @@ func (e *Env) Close() error {
 	return removeExcept(e.fs, e.dir, map[string]bool{keptDir: true})
 }
 
-// register adds one of so many tablets, and returns the size of its buffers. Half of the memory is left for later ones.
-func (e *Env) register(r *rowStore, tablets int) int64 {
+// register adds one of so many tablets, and sets the size of its buffers. Half of the memory is left for later ones.
+func (e *Env) register(r *rowStore, tablets int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.tablets[r] = struct{}{}
 	size := min(e.allBufferBytes/int64(max(tablets, 1)), e.freeBufferBytes) / 2 / buffersPerTablet
 	size = min(max(size, minBufferBytes), e.maxBufferBytes)
 	e.freeBufferBytes -= size * buffersPerTablet
-	return size
+	r.bufferBytes = size
 }
 
 func (e *Env) unregister(r *rowStore) {
@@ -139,7 +141,8 @@ func (e *Env) unregister(r *rowStore) {
 	delete(e.tablets, r)
 	r.cached.close()
 	e.freeBufferBytes += r.bufferBytes * buffersPerTablet
-	e.buffered.Add(-r.active.bytes() - r.frozen.bytes())
+	r.accountForBuffer(r.active.bytes(), 0)
+	r.accountForBuffer(r.frozen.bytes(), 0)
 	e.filterBytes.Add(-r.filter.Load().bytes())
 }
 

@@ -12,14 +12,14 @@ const flushKeys = 4096
 func (r *rowStore) addToBuffer(entries []entry, hashes []uint64) {
 	before := r.active.bytes()
 	r.active.add(entries, hashes)
-	r.o.Env.buffered.Add(r.active.bytes() - before)
+	r.accountForBuffer(before, r.active.bytes())
 }
 
 // activeBuffer returns the active buffer, and whether it is due for a flush.
 func (r *rowStore) activeBuffer() (b *buffer, full bool) {
 	r.applying.RLock()
 	defer r.applying.RUnlock()
-	return r.active, r.active.bytes() >= r.bufferBytes
+	return r.active, r.active.bytes() >= r.bufferBytes+r.bufferLoan.Load()
 }
 
 // flushIfFull bounds the buffers and level 0. Pebble's own write stall cannot be interrupted, and on a full disk it never ends.
@@ -63,6 +63,7 @@ func (r *rowStore) startFlush(ctx context.Context, b *buffer) error {
 	defer r.applying.Unlock()
 	if r.active == b {
 		r.active, r.frozen = newBuffer(), b
+		r.fillsBuffers.Store(b.bytes() >= r.bufferBytes)
 		r.flushed, r.flushPoint = b.flushed, r.appliedPoint()
 		r.background.Go(func() { _ = r.life.fail(r.flushFrozen(b)) })
 	}
@@ -89,7 +90,7 @@ func (r *rowStore) flushFrozen(b *buffer) error {
 	r.applying.Lock()
 	defer r.applying.Unlock()
 	r.frozen = nil
-	r.o.Env.buffered.Add(-b.bytes())
+	r.accountForBuffer(b.bytes(), 0)
 	r.o.Env.fitBlockCache()
 	defer close(b.flushed)
 	return r.moveScansToFiles(b, len(b.rows)) // those that began just now

@@ -35,7 +35,7 @@ func (t *Tablet) recover(ctx context.Context) error {
 	}
 	t.snapshots.countSnapshotBytes()
 	t.o.Env.suspects.Delete(t.o.Name)
-	if err := t.db.open(t.rows.bufferBytes); err != nil {
+	if err := t.db.open(t.rows.usualBufferBytes()); err != nil {
 		return err
 	}
 	t.rows.startAt(t.snapshots.manifest)

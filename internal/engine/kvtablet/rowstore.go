@@ -13,8 +13,13 @@ type rowStore struct {
 	local *localFiles
 	db    *database
 
-	bufferBytes int64          // at which the active buffer is flushed
-	background  sync.WaitGroup // a flush, and the building of a filter
+	// The active buffer is flushed at bufferBytes plus bufferLoan.
+	bufferBytes  int64
+	bufferLoan   atomic.Int64
+	loanReduced  chan struct{} // wakes an idle applier, which returns the memory
+	fillsBuffers atomic.Bool   // the last flush was of at least bufferBytes
+
+	background sync.WaitGroup // a flush, and the building of a filter
 
 	applying    sync.RWMutex
 	applied     int64 // the buffers and Pebble have exactly the changelog below it

@@ -67,7 +67,8 @@ func newTablet(o *Options) *Tablet {
 	local := &localFiles{o: o, life: life, dir: e.fs.PathJoin(e.dir, o.Name), keptDir: e.kept.claim(o.Name)}
 	db := &database{o: o, life: life, local: local, compacted: make(chan struct{}, 1), filesReplaced: make(chan struct{}, 1)}
 	rows := &rowStore{o: o, life: life, local: local, db: db, active: newBuffer(), scans: map[*Scan]int64{}, cached: e.rows.newView()}
-	rows.bufferBytes = e.register(rows, o.Tablets)
+	rows.loanReduced = make(chan struct{}, 1)
+	e.register(rows, o.Tablets)
 	return &Tablet{
 		o: o, life: life, local: local, db: db, rows: rows,
 		changelog: &changelog{o: o, life: life, rows: rows, prewrite: prewrite{wake: make(chan struct{}, 1)}},

@@ -11,7 +11,7 @@ type TableState struct {
 	OpenBuckets, OpeningBuckets, OfflineBuckets, Bytes                                     int64
 	AppendedRows, AppendedBytes, Duplicates, ReadBytes, ReplayedBytes, Probes, TrimmedRows int64
 	MergedRows, LookedUpKeys, Snapshots, UploadedBytes, RestoredBytes, ReplayedChanges     int64
-	// BorrowedBytes is the memory that cached rows of primary-key tables take beyond their share.
+	// BorrowedBytes is the memory that cached and buffered rows of primary-key tables take beyond their share.
 	BorrowedBytes int64
 }
 
@@ -43,7 +43,7 @@ func tableMetrics(s TableState) []tableMetric {
 		{Counter, "replayed_bytes_total", "Bytes read to rebuild writer windows.", s.ReplayedBytes},
 		{Counter, "timestamp_probes_total", "Batches fetched by timestamp lookups and retention.", s.Probes},
 		{Counter, "trimmed_rows_total", "Rows removed by trims and retention.", s.TrimmedRows},
-		{Gauge, "kv_borrowed_bytes", "Idle memory that cached rows of primary-key tables take beyond their share.", s.BorrowedBytes},
+		{Gauge, "kv_borrowed_bytes", "Idle memory that cached and buffered rows of primary-key tables take beyond their share.", s.BorrowedBytes},
 		{Counter, "kv_written_rows_total", "Upserts and deletes merged into primary-key tables.", s.MergedRows},
 		{Counter, "kv_lookup_keys_total", "Keys and key prefixes looked up.", s.LookedUpKeys},
 		{Counter, "kv_snapshots_total", "Snapshots of primary-key buckets.", s.Snapshots},
