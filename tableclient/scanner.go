@@ -252,7 +252,7 @@ func (s *scanner) receive(ctx context.Context, conn *flightrpc.Conn, ticket *fli
 			return err
 		}
 		size := int64(len(data.DataBody))
-		if m.Codec == arrowbatch.Planes { // whose own size would let reads get far ahead of the caller
+		if m.Codec.IsOwn() { // whose own size would let reads get far ahead of the caller
 			size = m.DecodedSize()
 		}
 		inSnapshot = c.batch.Snapshot

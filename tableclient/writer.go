@@ -36,8 +36,9 @@ var errWriterClosed = errors.New("the writer is closed")
 
 // WriterOptions configure [Client.NewWriter].
 type WriterOptions struct {
-	// Compression is "none", "lz4" or "zstd". It defaults to the table's, and if that has none set, to zstd for batches of
-	// 4 KiB or more, or to byte planes if the table has that option. A table's own setting decides how rows are stored.
+	// Compression is "none", "lz4" or "zstd". It defaults to the table's, and if that has none set, to packed columns for batches of
+	// 4 KiB or more, or to byte planes if the table has that option. Servers before 0.12.0 get zstd instead of packed columns.
+	// A table's own setting decides how rows are stored.
 	Compression string
 	// Delete removes the written keys from a primary-key table. Keys of a partition that does not exist count as
 	// acknowledged, without a call of OnAck, unless the table has versioned deletes.
@@ -126,12 +127,16 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 	case options.Delete && len(table.Options.PrimaryKey) == 0:
 		return nil, invalid("table " + table.Name + " has no primary key")
 	}
-	if table.Options.BytePlanes && options.Compression == "" {
-		codec = arrowbatch.Planes
-	}
 	var writer flightrpc.Writer
 	if _, err := c.action(ctx, flightrpc.ActionInitWriter, struct{}{}, &writer); err != nil {
 		return nil, err
+	}
+	switch {
+	case options.Compression != "" || table.Options.Compression != "":
+	case table.Options.BytePlanes:
+		codec = arrowbatch.Planes
+	case writer.MayPack:
+		codec = arrowbatch.Packed
 	}
 	options.RetryTimeout = cmp.Or(options.RetryTimeout, DefaultRetryTimeout)
 	w := &Writer{
@@ -310,6 +315,9 @@ func (w *Writer) bucket(target routing.Target) (*bucketWriter, error) {
 func (w *Writer) codecFor(m arrowbatch.Message) arrowbatch.Codec {
 	if w.options.Compression == "" && w.table.Options.Compression == "" && m.Size() < arrowbatch.MinCompressedBytes {
 		return arrowbatch.None
+	}
+	if w.codec == arrowbatch.Packed && m.IsMostlyNull() {
+		return arrowbatch.Zstd
 	}
 	return w.codec
 }

@@ -259,6 +259,6 @@ func (s *Store) lead(ctx context.Context, engine *stream.Engine, t *Tablet, id m
 		Engine: engine, Stream: streamID, LeaderEpoch: int32(epoch), Schema: t.schemaOf,
 		Store: tablecatalog.Snapshots{Log: log}, SnapshotKey: id.WriterSnapshotKey(), SnapshotRate: s.snapshotRate,
 		Changelog: t.table.Keyed(), NeverSkips: true, WriterTTL: s.options.WriterTTL, Now: s.clock.Now,
-		BackgroundCodec: func() arrowbatch.Codec { return tablecatalog.DefaultCodec },
+		BackgroundCodec: func() arrowbatch.Codec { return t.table.DefaultCodec(log.View()) },
 	})
 }

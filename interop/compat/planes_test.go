@@ -43,13 +43,13 @@ const lastPlanesRow = "1000,-16,name6,0,-1000,34000"
 
 var allKindsOfBatches = []string{"changelog", "ingested", "log"}
 
-// kindsWithPlanes searches the files of a store for batches with byte planes, which no reader can tell from others.
+// kindsWithPlanes searches the files of a store for batches with byte planes or packed columns, which no reader can tell from others.
 func kindsWithPlanes(t *testing.T, store string) []string {
-	const lengthAt, magicAt, planesMagic = 8, 12, 2
+	const lengthAt, magicAt, planesMagic, packedMagic = 8, 12, 2, 4
 	kinds := map[string]bool{}
 	for data := archive(t, store); len(data) > arrowbatch.HeaderSize; data = data[1:] {
 		end := magicAt + int(binary.LittleEndian.Uint32(data[lengthAt:]))
-		if data[magicAt] != planesMagic || end > len(data) {
+		if (data[magicAt] != planesMagic && data[magicAt] != packedMagic) || end > len(data) {
 			continue
 		}
 		batch := arrowbatch.Batch(data[:end])

@@ -63,8 +63,8 @@ type Options struct {
 	// Compression is "none", "lz4" or "zstd". If empty, a batch is stored with the codec that it was sent with, and a
 	// large one that was sent uncompressed is compressed by the server.
 	Compression string `json:"compression,omitempty"`
-	// BytePlanes makes the Go client write byte planes, which take about half the space of zstd. The server must convert them for
-	// other clients, at a cost in CPU. It does not go with Compression.
+	// BytePlanes makes the Go client write byte planes instead of packed columns, which take about the same space and less CPU.
+	// It does not go with Compression.
 	BytePlanes bool `json:"byte_planes,omitempty"`
 	// AddColumns lets a write add the columns and struct fields that the table lacks, and give a type to those of type null.
 	AddColumns bool `json:"add_columns,omitempty"`

@@ -25,7 +25,7 @@ list<T>, map<K, V> and struct<COLUMNS>.`
 
 const addColumnsDoc = "let writes add the columns and struct fields that the table lacks"
 
-const bytePlanesDoc = "let the commands and the Go client write rows in about half the space; reading those from Python costs more CPU"
+const bytePlanesDoc = "let the commands and the Go client write byte planes instead of packed columns, which usually takes more CPU"
 
 // Definition holds the flags that define a new table.
 type Definition struct {

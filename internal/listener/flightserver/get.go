@@ -13,7 +13,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
-	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver/sqlhandler"
@@ -50,9 +49,10 @@ func (s *service) scan(stream grpc.ServerStream, text []byte) error {
 	reader := tableservice.RemoteReader{
 		AcceptsZstd:   slices.Contains(accepted, "zstd"),
 		AcceptsPlanes: slices.Contains(accepted, "planes"),
+		AcceptsPacked: slices.Contains(accepted, "packed"),
 		IsOnLoopback:  slices.Contains(metadata.ValueFromIncomingContext(ctx, flightrpc.LoopbackHeader), "true"),
 	}
-	out := output{stream: stream, buffers: s.buffers, warnings: warnings, sendsPlanes: reader.AcceptsPlanes}
+	out := output{stream: stream, buffers: s.buffers, warnings: warnings, reader: reader}
 	return s.o.Tables.Scans.Scan(tableservice.WithRemoteReader(ctx, reader), ticket, out)
 }
 
@@ -61,8 +61,8 @@ type output struct {
 	stream   grpc.ServerStream
 	buffers  *bufpool.Pool // may be nil
 	warnings *warning.List // may be nil
-	// Without sendsPlanes, byte planes are sent uncompressed.
-	sendsPlanes bool
+	// reader gets batches of a codec that it refuses uncompressed.
+	reader tableservice.RemoteReader
 }
 
 func (o output) Begin(schema *arrow.Schema) error {
@@ -74,7 +74,7 @@ func (o output) Send(b tableservice.Batch) error {
 	if o.warnings != nil {
 		info = flightrpc.WithWarnings(info, o.warnings.Take())
 	}
-	if b.Codec != arrowbatch.Planes || o.sendsPlanes {
+	if !o.reader.Refuses(b.Codec) {
 		return sendBatch(o.stream, flightrpc.BatchFrame(b.Message, info), b.Rows)
 	}
 	space := o.buffers.Get(b.DecompressSpace())

@@ -6,6 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/flight"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver/sqlhandler"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -53,7 +54,14 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 		Forwarder: callingNode(ctx),
 	}
 	open := func() (*tableservice.Writer, error) {
-		return s.o.Tables.Writes.OpenWriter(ctx, command, schema, options)
+		writer, err := s.o.Tables.Writes.OpenWriter(ctx, command, schema, options)
+		in.takePacked = func(m arrowbatch.Message, metadata []byte) (bool, error) {
+			if info, err := parse[flightrpc.PutBatch](metadata); err == nil { // otherwise write reports the error
+				return writer.WritePacked(writing, m, info)
+			}
+			return false, nil
+		}
+		return writer, err
 	}
 	write := func(writer *tableservice.Writer, batch input) error {
 		info, err := parse[flightrpc.PutBatch](batch.metadata)

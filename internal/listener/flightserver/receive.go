@@ -43,6 +43,8 @@ type inbox struct {
 	err      error // that ended the messages
 	decoder  *arrowbatch.StreamDecoder
 	pool     *bufpool.Pool // nil unless reuseBuffers was called
+	// takePacked, unless nil, is offered each message of packed columns before it is decoded, and reports whether it has handled that.
+	takePacked func(m arrowbatch.Message, metadata []byte) (bool, error)
 }
 
 // message is the result of one read.
@@ -207,6 +209,17 @@ func (in *inbox) decode(ctx context.Context, data message, handle func(input) er
 			data.release()
 		})
 		defer release()
+	}
+	if m.Codec == arrowbatch.Packed && in.takePacked != nil {
+		in.readAhead()
+		isTaken, err := in.takePacked(m, data.AppMetadata)
+		if err != nil {
+			return err
+		}
+		if isTaken {
+			in.pool.Put(data.buffer)
+			return nil
+		}
 	}
 	space := in.pool.Get(m.DecompressSpace())
 	m, received, err := m.Decompress(space)

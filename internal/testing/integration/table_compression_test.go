@@ -36,9 +36,18 @@ func (f *tableFixture) writeTrips(name, tableCodec, writerCodec string) protocol
 	return table.Buckets[0].Bucket
 }
 
+// accepting returns the context of a reader that accepts some codecs.
+func (f *tableFixture) accepting(codecs ...string) context.Context {
+	ctx := f.ctx
+	for _, codec := range codecs {
+		ctx = metadata.AppendToOutgoingContext(ctx, flightrpc.AcceptCompressionHeader, codec)
+	}
+	return ctx
+}
+
 // tripCodecs checks the rows of a bucket, and returns the codec of each batch.
 func (f *tableFixture) tripCodecs(bucket protocol.Bucket) []arrowbatch.Codec {
-	return f.tripCodecsWith(metadata.AppendToOutgoingContext(f.ctx, flightrpc.AcceptCompressionHeader, "zstd"), bucket)
+	return f.tripCodecsWith(f.accepting("zstd"), bucket)
 }
 
 func (f *tableFixture) tripCodecsWith(ctx context.Context, bucket protocol.Bucket) (codecs []arrowbatch.Codec) {
@@ -63,22 +72,21 @@ func (f *tableFixture) tripCodecsWith(ctx context.Context, bucket protocol.Bucke
 }
 
 func TestTable_WritersCompressLargeBatchesUnlessTheyOrTheTableSayOtherwise(t *testing.T) {
-	const none, lz4, zstd = arrowbatch.None, arrowbatch.LZ4, arrowbatch.Zstd
+	const none, lz4, zstd, packed = arrowbatch.None, arrowbatch.LZ4, arrowbatch.Zstd, arrowbatch.Packed
 	f := startTables(t)
-	// Such a reader gets uncompressed what the server has compressed, which tells it from what the writer has.
-	onLoopback := metadata.AppendToOutgoingContext(f.ctx, flightrpc.AcceptCompressionHeader, "zstd", flightrpc.LoopbackHeader, "true")
+	asStored := f.accepting("zstd", "planes", "packed")
 	for i, c := range []struct {
 		table, writer string
 		want          []arrowbatch.Codec
 	}{
-		{"", "", []arrowbatch.Codec{none, zstd}},
+		{"", "", []arrowbatch.Codec{none, packed}},
 		{"", "zstd", []arrowbatch.Codec{zstd, zstd}},
 		{"none", "", []arrowbatch.Codec{none, none}},
 		{"none", "zstd", []arrowbatch.Codec{none, none}},
 		{"lz4", "zstd", []arrowbatch.Codec{lz4, lz4}},
-		{"", "none", []arrowbatch.Codec{none, none}},
+		{"", "none", []arrowbatch.Codec{none, packed}},
 	} {
-		require.Equal(t, c.want, f.tripCodecsWith(onLoopback, f.writeTrips(fmt.Sprint("t", i), c.table, c.writer)), c)
+		require.Equal(t, c.want, f.tripCodecsWith(asStored, f.writeTrips(fmt.Sprint("t", i), c.table, c.writer)), c)
 	}
 }
 
@@ -105,7 +113,7 @@ func TestTable_RawBatchesAreStoredCompressedUnlessTheTableSaysNone(t *testing.T)
 	f := startTables(t)
 	unset, none, zstd := f.writeTrips("unset", "", "none"), f.writeTrips("none", "none", "none"), f.writeTrips("zstd", "zstd", "none")
 	f.restart()
-	require.Less(t, f.scannedBytes(unset), f.scannedBytes(zstd), "byte planes")
+	require.Less(t, f.scannedBytes(unset), f.scannedBytes(zstd), "packed columns")
 	require.Less(t, f.scannedBytes(zstd), f.scannedBytes(none)/2)
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.Zstd}, f.tripCodecs(unset), "readers get standard Arrow")
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.None}, f.tripCodecs(none))
@@ -187,9 +195,13 @@ func TestTable_AnyNodeTakesBytePlanesAndSendsEachReaderWhatItAccepts(t *testing.
 
 // putMessage writes one encoded batch, and returns when it is acknowledged.
 func (f *tableFixture) putMessage(table string, schema *arrow.Schema, header, body []byte) error {
+	return f.putMessageTo(pathDescriptor(table), schema, header, body)
+}
+
+func (f *tableFixture) putMessageTo(to *flight.FlightDescriptor, schema *arrow.Schema, header, body []byte) error {
 	stream, err := f.plain.DoPut(f.ctx)
 	require.NoError(f.t, err)
-	_ = stream.Send(&flight.FlightData{FlightDescriptor: pathDescriptor(table), DataHeader: arrowbatch.SchemaMetadata(schema)})
+	_ = stream.Send(&flight.FlightData{FlightDescriptor: to, DataHeader: arrowbatch.SchemaMetadata(schema)})
 	_ = stream.Send(&flight.FlightData{DataHeader: header, DataBody: body}) // Recv has the reason
 	for err = stream.CloseSend(); err == nil; {
 		_, err = stream.Recv()
@@ -224,4 +236,32 @@ func TestTable_BadBytePlanesAreRefusedAndStoreNothing(t *testing.T) {
 		requireStatus(t, f.putMessage("t", schema, header, body), codes.InvalidArgument, want)
 	}
 	require.Empty(t, f.all())
+}
+
+func TestTable_PackedColumnsGoOnlyToAReaderThatAcceptsThem(t *testing.T) {
+	f := startTables(t)
+	bucket := f.writeTrips("trips", "", "")
+	for accepted, want := range map[string]arrowbatch.Codec{
+		"": arrowbatch.None, "zstd": arrowbatch.Zstd, "zstd planes": arrowbatch.Zstd, "zstd planes packed": arrowbatch.Packed,
+	} {
+		require.Equal(t, []arrowbatch.Codec{arrowbatch.None, want}, f.tripCodecsWith(f.accepting(strings.Fields(accepted)...), bucket), accepted)
+	}
+}
+
+func TestTable_PackedColumnsThatDoNotFitTheirTableAreRefusedAndStoreNothing(t *testing.T) {
+	f := startTables(t)
+	table := f.create("n int64 not null, s string, code varchar(4)", protocol.Options{})
+	to := commandDescriptor(fmt.Sprintf(`{"op":"append","schema_id":0,"bucket":{"table":%d,"bucket":0}}`, table.ID))
+	put := func(lastRow, from, into string) error {
+		rows := f.rows("n int64, s string, code string", strings.Repeat(`[1,"text","code"] `, 100)+lastRow)
+		m, err := arrowbatch.NewMessage(rows, arrowbatch.Packed)
+		require.NoError(t, err)
+		return f.putMessageTo(to, rows.Schema(), m.Metadata(), bytes.Replace(bytes.Join(m.Body(), nil), []byte(from), []byte(into), 1))
+	}
+	requireStatus(t, put(`[null,"",""]`, "", ""), codes.InvalidArgument, "cannot be null")
+	requireStatus(t, put(`[1,"","too long"]`, "", ""), codes.InvalidArgument, "varchar(4)")
+	requireStatus(t, put("", "text", "te\xFFt"), codes.InvalidArgument, "corrupt batch")
+	require.Empty(t, f.all())
+	require.NoError(t, put("", "text", "test"))
+	require.Equal(t, strings.TrimSpace(strings.Repeat(`[1,"test","code"] `, 100)), f.all())
 }

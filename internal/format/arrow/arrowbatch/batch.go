@@ -3,7 +3,8 @@
 //
 // A batch is a 52-byte little-endian header, a change vector of one byte per row unless the batch is append-only, and
 // one encapsulated Arrow IPC record batch message. An attribute says whether a trailer with a [Source] follows, and another whether
-// the batch holds a Kafka batch instead of all that: see [WrapKafka]. The magic is 2 if the message has the codec [Planes].
+// the batch holds a Kafka batch instead of all that: see [WrapKafka]. The magic is 2 if the message has the codec [Planes],
+// and 4 with [Packed].
 //
 //	 0 base_offset       i64     29 schema_id          i16  -+
 //	 8 length            i32     31 attributes         u8    |
@@ -32,6 +33,8 @@ const (
 	Magic      = 1
 	// planesMagic takes the place of Magic if the message has the codec Planes, so that earlier releases refuse the batch by its version.
 	planesMagic = 2
+	// packedMagic does the same for the codec Packed. The CRC does not cover the magic, so no two differ in only one bit.
+	packedMagic = 4
 	// MaxBytes is the size of the largest batch.
 	MaxBytes = 32 << 20
 	// MaxDecodedBytes bounds the buffers of one message after decompression.
@@ -176,8 +179,11 @@ func (w *workspace) join(limit int, header, changes []byte, m Message) (Batch, e
 }
 
 func magicOf(codec Codec) byte {
-	if codec == Planes {
+	switch codec {
+	case Planes:
 		return planesMagic
+	case Packed:
+		return packedMagic
 	}
 	return Magic
 }
@@ -214,8 +220,8 @@ func (b Batch) Verify() error {
 	switch {
 	case len(b) < HeaderSize:
 		return corrupt("%d bytes, the header alone has %d", len(b), HeaderSize)
-	case b[magicAt] != Magic && b[magicAt] != planesMagic:
-		return corrupt("format version %d, this build reads up to %d", b[magicAt], planesMagic)
+	case b[magicAt] != Magic && b[magicAt] != planesMagic && b[magicAt] != packedMagic:
+		return corrupt("format version %d, this build reads %d, %d and %d", b[magicAt], Magic, planesMagic, packedMagic)
 	case int64(le.Uint32(b[lengthAt:])) != int64(len(b)-magicAt):
 		return corrupt("length is %d, but %d bytes follow", le.Uint32(b[lengthAt:]), len(b)-magicAt)
 	case len(b) > MaxBytes:
@@ -321,7 +327,7 @@ func (b Batch) Decode(schema *arrow.Schema) (arrow.RecordBatch, error) {
 func (b Batch) Recompress(codec Codec) (Batch, error) { return b.Compress(nil, codec) }
 
 // Compress verifies a batch that has rows, and returns a copy whose message has another codec. Only the length, the magic and the
-// CRC of the header may differ. Only [Planes] needs the schema.
+// CRC of the header may differ. Only our own codecs need the schema.
 func (b Batch) Compress(schema *arrow.Schema, codec Codec) (Batch, error) {
 	if err := b.Verify(); err != nil { // a new CRC would hide damage
 		return nil, err

@@ -86,7 +86,27 @@ func (m Message) findColumns(schema *arrow.Schema, starts []position) error {
 	if at != (position{len(m.nodes), len(m.buffers)}) {
 		return corrupt("%d arrays and %d buffers, the schema has %d and %d", len(m.nodes), len(m.buffers), at.node, at.buffer)
 	}
+	if m.Codec == Packed {
+		return m.checkPackedLayout(schema)
+	}
 	return nil
+}
+
+// eachArray visits the arrays of a message that has those of a schema, nested ones too, with the index of their first buffer.
+func (m Message) eachArray(schema *arrow.Schema, visit func(t arrow.DataType, n node, first int)) {
+	var at position
+	var walk func(arrow.DataType)
+	walk = func(t arrow.DataType) {
+		visit(t, m.nodes[at.node], at.buffer)
+		at.node++
+		at.buffer += bufferCount(t)
+		for _, child := range children(t) {
+			walk(child.Type)
+		}
+	}
+	for i := range schema.NumFields() {
+		walk(schema.Field(i).Type)
+	}
 }
 
 // Check reports whether the message has the arrays and buffers that schema implies. It reads no values.

@@ -29,7 +29,13 @@ const (
 	// Planes splits integers into byte planes before zstd. No Arrow
 	// library reads it, so it is sent only to a peer that has said that it can, and [ParseMessage] refuses it.
 	Planes
+	// Packed is Planes with further methods, which pack numbers into bits and texts into dictionaries. Those arrays are valid by
+	// construction; see [Message.CheckPacked]. Releases before 0.12.0 cannot read it.
+	Packed
 )
+
+// IsOwn reports whether no Arrow library reads a codec.
+func (c Codec) IsOwn() bool { return c >= Planes }
 
 // MinCompressedBytes is the size below which a message is not compressed unless that was asked for: the frames of its buffers
 // would take most of what is saved.
@@ -74,33 +80,60 @@ func InitCodecs() {
 	}
 }
 
-// parallelBytes is the decoded size from which a spare processor takes some of a message's buffers.
-const parallelBytes = 256 << 10
+// The decoded size from which a spare processor takes some of a message's buffers. Packing is so fast that waking one pays only later.
+const parallelBytes, parallelPackedBytes = 256 << 10, 2 << 20
 
 // Recompress returns the message with another codec of Arrow IPC.
 func (m Message) Recompress(codec Codec) (Message, error) { return m.Compress(nil, codec) }
 
-// Compress returns the message with another codec. Only [Planes] needs its schema.
+// Compress returns the message with another codec. Only one of our own needs its schema.
 func (m Message) Compress(schema *arrow.Schema, codec Codec) (_ Message, err error) {
 	if m.Codec == codec {
 		return m, nil
 	}
-	var contents []integers
-	if codec == Planes {
-		if contents, err = m.integersOf(schema); err != nil {
+	if codec == Packed {
+		if m, err = m.Recompress(None); err != nil {
 			return Message{}, err
 		}
 	}
-	return m.recompress(codec, contents, make([][]byte, len(m.buffers)))
+	r := recompression{from: m, to: codec, buffers: make([][]byte, len(m.buffers))}
+	if codec.IsOwn() {
+		if r.contents, err = m.integersOf(schema); err != nil {
+			return Message{}, err
+		}
+	}
+	if codec == Packed {
+		r.arrays, r.spans = m.arraysToPack(schema)
+	}
+	return r.finish()
 }
 
-// recompress decompresses each buffer into its element of spaces, unless that is nil. The result takes spaces over.
-func (m Message) recompress(codec Codec, contents []integers, spaces [][]byte) (Message, error) {
-	r := recompression{from: m, to: codec, contents: contents, buffers: spaces}
+// recompression hands out the buffers of a message to the goroutines that call run.
+type recompression struct {
+	from     Message
+	to       Codec
+	contents []integers // of each buffer, for our own codecs
+	arrays   []packable // likewise, for Packed
+	// spans has for the first buffer of a packed array how many go together, and 0 for its others. It is nil without packed arrays.
+	spans []uint8
+	taken atomic.Int64
+	// buffers has the space to decompress each buffer into, or nil, and then the result.
+	buffers [][]byte
+}
+
+func (r *recompression) finish() (Message, error) {
+	m := r.from
+	threshold := int64(parallelBytes)
+	if m.Codec == Packed {
+		r.spans = m.packedSpans()
+	}
+	if r.spans != nil && (m.Codec == None || r.to == None) {
+		threshold = parallelPackedBytes
+	}
 	wait := func() {}
 	var otherErr error
-	equal := r.from.emptyEqualBuffers()
-	if r.from.DecodedSize() >= parallelBytes {
+	equal := r.from.emptyEqualBuffers(r.spans)
+	if r.from.DecodedSize() >= threshold {
 		wait = parallel.TryGo(func() { otherErr = r.run() })
 	}
 	err := r.run()
@@ -111,41 +144,67 @@ func (m Message) recompress(codec Codec, contents []integers, spaces [][]byte) (
 	for _, each := range equal {
 		r.buffers[each.at] = r.buffers[each.first]
 	}
-	m.Codec, m.buffers = codec, r.buffers
+	m.Codec, m.buffers = r.to, r.buffers
 	return m, nil
 }
 
-// recompression hands out the buffers of a message to the goroutines that call run.
-type recompression struct {
-	from     Message
-	to       Codec
-	contents []integers // of each buffer, for Planes
-	taken    atomic.Int64
-	buffers  [][]byte
-}
-
-func (r *recompression) run() error {
-	for {
+func (r *recompression) run() (err error) {
+	for err == nil {
 		i := int(r.taken.Add(1)) - 1
-		if i >= len(r.buffers) {
+		switch {
+		case i >= len(r.buffers):
 			return nil
-		}
-		if b := r.from.buffers[i]; r.from.Codec == Planes && r.to == Zstd && isPlainZstd(b) {
-			r.buffers[i] = slices.Concat(b[:8], b[9:])
-			continue
-		}
-		raw, err := r.from.Codec.decompress(r.from.buffers[i], r.buffers[i])
-		if err != nil {
-			return corrupt("decompressing buffer %d: %v", i, err)
-		}
-		var content integers
-		if r.to == Planes {
-			content = r.contents[i]
-		}
-		if r.buffers[i], err = r.to.compress(raw, content); err != nil {
-			return err
+		case r.spans == nil || r.spans[i] == 1:
+			err = r.convert(i)
+		case r.spans[i] == 0:
+		case r.to == Packed:
+			err = r.pack(i, i+int(r.spans[i]))
+		default:
+			err = r.unpack(i, i+int(r.spans[i]))
 		}
 	}
+	return err
+}
+
+func (r *recompression) convert(i int) error {
+	if b := r.from.buffers[i]; r.from.Codec.IsOwn() && r.to == Zstd && isPlainZstd(b) {
+		r.buffers[i] = slices.Concat(b[:8], b[9:])
+		return nil
+	}
+	raw, err := r.from.Codec.decompress(r.from.buffers[i], r.buffers[i])
+	if err != nil {
+		return corrupt("decompressing buffer %d: %v", i, err)
+	}
+	return r.compress(i, raw)
+}
+
+func (r *recompression) compress(i int, raw []byte) (err error) {
+	var content integers
+	if r.contents != nil {
+		content = r.contents[i]
+	}
+	r.buffers[i], err = r.to.compress(raw, content)
+	return err
+}
+
+func (r *recompression) pack(first, end int) error {
+	err := packArray(r.arrays[first], r.from.buffers[first:end], r.buffers[first:end])
+	for i := first; i < end && err == nil; i++ {
+		if r.buffers[i] == nil {
+			err = r.compress(i, r.from.buffers[i])
+		}
+	}
+	return err
+}
+
+func (r *recompression) unpack(first, end int) (err error) {
+	if err := unpackArray(r.from.buffers[first:end], r.buffers[first:end]); err != nil {
+		return corrupt("unpacking buffer %d: %v", first+1, err)
+	}
+	for i := first; i < end && err == nil; i++ {
+		err = r.compress(i, r.buffers[i])
+	}
+	return err
 }
 
 // decodedSize returns the size that a buffer declares, which is negative if it is malformed.
@@ -166,7 +225,7 @@ func (c Codec) compress(raw []byte, content integers) (out []byte, err error) {
 	expected := cmp.Or(min(content.count, len(raw)), len(raw)/2)
 	out = le.AppendUint64(make([]byte, 0, 64+expected), uint64(len(raw)))
 	switch c {
-	case Planes:
+	case Planes, Packed:
 		out, err = compressPlanes(out, raw, content)
 	case Zstd:
 		out, err = appendZstd(out, raw)
@@ -237,7 +296,10 @@ func (c Codec) decompress(b, space []byte) ([]byte, error) {
 		}
 		return slices.Clip(raw), nil
 	}
-	if c == Planes {
+	if c == Packed && methodOf(b) == hexRecords {
+		return slices.Clip(raw), unpackHexRecords(raw, b[9:])
+	}
+	if c.IsOwn() {
 		return slices.Clip(raw), decompressPlanes(raw, b[8:])
 	}
 	return slices.Clip(raw), decompressZstd(raw, b[8:])

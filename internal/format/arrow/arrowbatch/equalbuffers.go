@@ -19,7 +19,8 @@ type equalBuffer struct{ at, first int }
 
 // emptyEqualBuffers empties the buffers of zeros that an earlier one equals, and returns where they were. A column without values
 // has only those, so recompressing many such columns then takes the time and memory of one. The former list of buffers stays as it is.
-func (m *Message) emptyEqualBuffers() (emptied []equalBuffer) {
+// spans, unless nil, shows the buffers of packed arrays, which stay too; see [recompression].
+func (m *Message) emptyEqualBuffers(spans []uint8) (emptied []equalBuffer) {
 	if len(m.buffers) < minBuffersToCompare {
 		return nil
 	}
@@ -32,6 +33,8 @@ func (m *Message) emptyEqualBuffers() (emptied []equalBuffer) {
 	for i, b := range m.buffers {
 		var key content
 		switch {
+		case spans != nil && spans[i] != 1:
+			continue
 		case m.Codec == None && isZeros(b):
 			key.zeros = len(b)
 		case m.Codec != None && len(b) > 0 && len(b) <= maxComparedBytes:
@@ -55,7 +58,7 @@ func (m *Message) toStoredForm(b *flatbuffers.Builder) (metadata []byte) {
 	if m.Codec == None {
 		return m.buildMetadata(b)
 	}
-	equal := m.emptyEqualBuffers()
+	equal := m.emptyEqualBuffers(nil)
 	metadata = m.buildMetadata(b)
 	const spanBytes = 16 // an offset and a length
 	spans := rootTable(metadata).child(messageHeader).vector(batchBuffers, spanBytes)

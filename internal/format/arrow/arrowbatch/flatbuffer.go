@@ -20,8 +20,8 @@ const (
 	continuation = 0xFFFFFFFF
 )
 
-// codecNumbers has the value of compressionCodec for each codec but None. That of Planes is far from those that Arrow assigns.
-var codecNumbers = [...]byte{LZ4: 0, Zstd: 1, Planes: 127}
+// codecNumbers has the value of compressionCodec for each codec but None. Our own are far from those that Arrow assigns.
+var codecNumbers = [...]byte{LZ4: 0, Zstd: 1, Planes: 127, Packed: 126}
 
 // table is a flatbuffer table. Its methods panic on an offset outside the buffer.
 type table struct{ flatbuffers.Table }

@@ -41,7 +41,7 @@ func FuzzBatch(f *testing.F) {
 	r := rand.New(rand.NewPCG(3, 3))
 	for i := range 30 {
 		rows := arrowtest.Random(r)
-		b, err := arrowbatch.Encode(arrowbatch.Header{SchemaID: int16(i)}, rows, nil, arrowbatch.Codec(max(i%7-3, 0)))
+		b, err := arrowbatch.Encode(arrowbatch.Header{SchemaID: int16(i)}, rows, nil, arrowbatch.Codec(max(i%8-3, 0)))
 		require.NoError(f, err)
 		schemas = append(schemas, rows.Schema())
 		f.Add([]byte(b))
@@ -97,17 +97,17 @@ func seedStreams(f testing.TB) (streams []messageParts) {
 		require.NoError(f, w.Write(rows))
 		streams = append(streams, p)
 	}
-	return append(streams, planesStream(f))
+	return append(streams, ownCodecStream(f, arrowbatch.Planes), ownCodecStream(f, arrowbatch.Packed))
 }
 
-// planesStream has enough rows for both methods of byte planes, in values and in offsets.
-func planesStream(f testing.TB) messageParts {
+// ownCodecStream has enough rows for both methods of byte planes, in values and in offsets, and for packing.
+func ownCodecStream(f testing.TB, codec arrowbatch.Codec) messageParts {
 	var values strings.Builder
 	for i := range 40 {
 		fmt.Fprintf(&values, `[%d,%d,"%s"] `, 1000*i, i*37%11, "é"[:i%2*2])
 	}
 	rows := arrowtest.Rows(f, arrowtest.Schema("a int64, b int32, c string"), values.String())
-	m, err := arrowbatch.NewMessage(rows, arrowbatch.Planes)
+	m, err := arrowbatch.NewMessage(rows, codec)
 	require.NoError(f, err)
 	require.Less(f, int64(m.Size()), m.DecodedSize()/2)
 	return messageParts{arrowbatch.SchemaMetadata(rows.Schema()), nil, m.Metadata(), bytes.Join(m.Body(), nil), nil, nil}

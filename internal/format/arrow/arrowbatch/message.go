@@ -83,13 +83,13 @@ func (p *bodyParts) buffer(offset, length int64) []byte {
 // to at most [MaxDecodedBytes].
 func ParseMessage(metadata, body []byte) (m Message, err error) {
 	m, err = ParseMessageOrPlanes(metadata, body)
-	if m.Codec == Planes {
-		return Message{}, corrupt("unknown compression %d", codecNumbers[Planes])
+	if m.Codec.IsOwn() {
+		return Message{}, corrupt("unknown compression %d", codecNumbers[m.Codec])
 	}
 	return m, err
 }
 
-// ParseMessageOrPlanes is [ParseMessage] that also takes the codec [Planes]. The caller must not pass that on to an Arrow library.
+// ParseMessageOrPlanes is [ParseMessage] that also takes the codecs [Planes] and [Packed]. The caller must not pass those on to an Arrow library.
 func ParseMessageOrPlanes(metadata, body []byte) (m Message, err error) {
 	err = m.parseContiguous(metadata, body)
 	return m, err
@@ -298,4 +298,21 @@ func (m Message) DecodedSize() (n int64) {
 		n += m.Codec.decodedSize(b)
 	}
 	return n
+}
+
+// IsMostlyNull reports whether zstd would save nearly all of a message, since a null takes as much space as a value. Readers that do not
+// take our own codecs would be sent all those nulls.
+func (m Message) IsMostlyNull() bool {
+	var cells, values int64
+	for _, n := range m.nodes {
+		cells += n.length
+		values += n.length - n.nulls
+	}
+	return AreMostlyNull(m.Rows, cells, values)
+}
+
+// AreMostlyNull is [Message.IsMostlyNull] for rows that have so many cells, and values in those.
+func AreMostlyNull(rows, cells, values int64) bool {
+	const minRows, cellsPerValue = 64, 8
+	return rows >= minRows && values*cellsPerValue <= cells
 }

@@ -32,9 +32,11 @@ const (
 // minIntegers is the count below which the frames of the planes would take more than they save.
 const minIntegers = 32
 
+const planeWindow = 128 << 10
+
 // planeEncoder also applies Huffman coding to input without repetitions, as a plane often is.
 var planeEncoder = sync.OnceValues(func() (*zstd.Encoder, error) {
-	return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false), zstd.WithWindowSize(128<<10),
+	return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false), zstd.WithWindowSize(planeWindow),
 		zstd.WithAllLitEntropyCompression(true))
 })
 
@@ -56,19 +58,11 @@ func (m Message) integersOf(schema *arrow.Schema) ([]integers, error) {
 		return nil, err
 	}
 	all := make([]integers, len(m.buffers))
-	var at position
-	var describe func([]arrow.Field)
-	describe = func(fields []arrow.Field) {
-		for _, f := range fields {
-			if found := integersIn(f.Type, int(m.nodes[at.node].length)); found.count > 0 {
-				all[at.buffer+1] = found // after the validity bitmap
-			}
-			at.node++
-			at.buffer += bufferCount(f.Type)
-			describe(children(f.Type))
+	m.eachArray(schema, func(t arrow.DataType, n node, first int) {
+		if found := integersIn(t, int(n.length)); found.count > 0 {
+			all[first+1] = found // after the validity bitmap
 		}
-	}
-	describe(schema.Fields())
+	})
 	return all, nil
 }
 

@@ -20,21 +20,27 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 )
 
-// requireRoundTrip checks that a batch comes back from byte planes bit for bit, whole and projected.
+// requireRoundTrip checks that a batch comes back from our own codecs bit for bit, whole and projected.
 func requireRoundTrip(t *testing.T, rows arrow.RecordBatch) {
+	t.Helper()
+	requireRoundTripWith(t, rows, Planes, planesMagic)
+	requireRoundTripWith(t, rows, Packed, packedMagic)
+}
+
+func requireRoundTripWith(t *testing.T, rows arrow.RecordBatch, codec Codec, magic byte) {
 	t.Helper()
 	schema := rows.Schema()
 	raw, err := Encode(noWriter, rows, make([]byte, rows.NumRows()), None) // the change vector misaligns the buffers
 	require.NoError(t, err)
-	stored, err := raw.Compress(schema, Planes)
+	stored, err := raw.Compress(schema, codec)
 	require.NoError(t, err, schema)
 	require.NoError(t, stored.Verify())
-	require.EqualValues(t, planesMagic, stored[magicAt])
+	require.Equal(t, magic, stored[magicAt])
 	back, err := stored.Recompress(None)
 	require.NoError(t, err, schema)
 	require.True(t, bytes.Equal(raw, back), schema)
 
-	direct, err := Encode(noWriter, rows, make([]byte, rows.NumRows()), Planes)
+	direct, err := Encode(noWriter, rows, make([]byte, rows.NumRows()), codec)
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(stored, direct), schema)
 
@@ -121,11 +127,13 @@ func TestPlanesKeepEveryValueOfEveryFixedType(t *testing.T) {
 				} {
 					raw, err := NewMessage(rows, None)
 					require.NoError(t, err)
-					stored, err := raw.Compress(rows.Schema(), Planes)
-					require.NoError(t, err)
-					back, _, err := stored.Decompress(bytes.Repeat([]byte{0xAA}, stored.DecompressSpace()))
-					require.NoError(t, err)
-					require.Equal(t, raw.Body(), back.Body(), "%s %s", pattern, typ)
+					for _, codec := range []Codec{Planes, Packed} {
+						stored, err := raw.Compress(rows.Schema(), codec)
+						require.NoError(t, err)
+						back, _, err := stored.Decompress(bytes.Repeat([]byte{0xAA}, stored.DecompressSpace()))
+						require.NoError(t, err)
+						require.Equal(t, raw.Body(), back.Body(), "%s %s", pattern, typ)
+					}
 				}
 			}
 		}

@@ -35,7 +35,7 @@ func (m Message) DecompressSpace() (n int) {
 // DecompressMemory returns about how many bytes [Message.Decompress] has in use at most, its space included. Byte planes are
 // decompressed into a buffer of their own before they are joined.
 func (m Message) DecompressMemory() int64 {
-	if m.Codec == Planes {
+	if m.Codec.IsOwn() {
 		return 2 * m.DecodedSize()
 	}
 	return m.DecodedSize()
@@ -52,10 +52,12 @@ func (m Message) Decompress(space []byte) (Message, Received, error) {
 		n := m.Codec.spaceFor(b)
 		spaces[i], space = space[:n:n], space[n:]
 	}
-	plain, err := m.recompress(None, nil, spaces)
+	r := recompression{from: m, to: None, buffers: spaces}
+	plain, err := r.finish()
 	received := Received{Codec: m.Codec}
-	// LZ4 is encoded anew, because our decoder accepts sequences of frames that Arrow's C++ library refuses.
-	if err != nil || m.Codec == LZ4 {
+	// LZ4 is encoded anew, because our decoder accepts sequences of frames that Arrow's C++ library refuses. So are packed
+	// arrays, whose buffers depend on each other.
+	if err != nil || m.Codec == LZ4 || m.Codec == Packed {
 		return plain, received, err
 	}
 	received.buffers = make(map[*byte]receivedBuffer, len(m.buffers))

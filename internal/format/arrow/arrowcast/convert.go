@@ -101,6 +101,19 @@ func Exact(from, to *arrow.Schema) (*Converter, error) {
 // Schema returns the schema of converted rows.
 func (c *Converter) Schema() *arrow.Schema { return c.to }
 
+// KeepsColumns reports whether input of the schema that the converter was made for has the result's columns, in order and with their types.
+func (c *Converter) KeepsColumns(input *arrow.Schema) bool {
+	for i, m := range c.row.Children {
+		if m.Source != i || m.Moves() || !arrow.TypeEqual(input.Field(i).Type, c.to.Field(i).Type) {
+			return false
+		}
+	}
+	return input.NumFields() == c.to.NumFields()
+}
+
+// ChecksTexts reports whether the texts of a column of the result must keep to what was [Declared].
+func (c *Converter) ChecksTexts(column int) bool { return c.rules != nil && c.rules[column] != nil }
+
 // Each converts rows and passes them to emit: at once, or in consecutive parts if they expand too much.
 func (c *Converter) Each(rows arrow.RecordBatch, emit func(arrow.RecordBatch) error) error {
 	for i, m := range c.row.Children {

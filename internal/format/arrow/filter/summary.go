@@ -50,6 +50,9 @@ func (s *Summary) AddRange(rows arrow.RecordBatch, path []string, from, to int) 
 	}
 }
 
+// AddNull takes a null into account.
+func (s *Summary) AddNull() { s.nulls = true }
+
 // Merge takes the rows of another summary of the same column into account.
 func (s *Summary) Merge(other Summary) {
 	if s.domain.dataType == nil {

@@ -41,11 +41,12 @@ const (
 )
 
 // AcceptCompressionHeader, with the value "zstd", asks that compressed batches stay compressed. Without it, those of a table that has no
-// compression setting are never sent with zstd. A second such header with the value "planes" also asks for byte planes as they are stored.
+// compression setting are never sent with zstd. Further such headers with the values "planes" and "packed" also ask for byte planes and
+// packed columns as they are stored.
 const AcceptCompressionHeader = "tidemark-accept-compression"
 
 // LoopbackHeader, with the value "true", says that bytes cost the reader less than the server's time. Batches that are stored as
-// byte planes are then sent uncompressed, unless their table has a compression or the reader accepts them.
+// byte planes or packed columns are then sent uncompressed, unless their table has a compression or the reader accepts them.
 const LoopbackHeader = "tidemark-loopback"
 
 // Put is the command of a DoPut.
@@ -261,6 +262,8 @@ type Trim struct {
 // Writer is the result of init_writer.
 type Writer struct {
 	ID int64 `json:"writer_id"`
+	// MayPack says that every node takes packed columns.
+	MayPack bool `json:"may_pack,omitempty"`
 }
 
 // Planned is the HighWatermark and the LastCommit of a [protocol.BucketState].

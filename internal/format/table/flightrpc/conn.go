@@ -174,8 +174,8 @@ func (c *Conn) StreamAction(ctx context.Context, name string, body any, receive 
 	}
 }
 
-// Scan starts a scan or tail, which ends with ctx. Its batches may have byte planes.
+// Scan starts a scan or tail, which ends with ctx. Its batches may have byte planes or packed columns.
 func (c *Conn) Scan(ctx context.Context, ticket Scan) (flight.DataStreamReader, error) {
-	ctx = metadata.AppendToOutgoingContext(ctx, AcceptCompressionHeader, "zstd", AcceptCompressionHeader, "planes")
+	ctx = metadata.AppendToOutgoingContext(ctx, AcceptCompressionHeader, "zstd", AcceptCompressionHeader, "planes", AcceptCompressionHeader, "packed")
 	return c.flight.DoGet(c.withIndex(ctx), &flight.Ticket{Ticket: JSON(ticket)})
 }

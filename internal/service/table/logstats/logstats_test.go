@@ -280,3 +280,43 @@ func TestAMalformedBatchCostsOnlyItsZonesAndIsReadOnce(t *testing.T) {
 		require.Empty(t, failures.List())
 	})
 }
+
+func TestOutlinesOfPackedColumnsSkipZonesAndMissNoRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &fakeLogs{table: &tablecatalog.Table{}}
+		l.addVersion("n int32, s string, few string, unique string", 0, 1, 2, 3)
+		schema := l.table.Newest().Schema
+		var text strings.Builder
+		for row := range 5 * ZoneRows {
+			zone, few := row/ZoneRows, fmt.Sprintf(`"%d"`, row%100)
+			switch {
+			case zone == 1 || row == 2*ZoneRows+5:
+				few = "null"
+			case row == 3*ZoneRows+5:
+				few = `"rare"`
+			}
+			fmt.Fprintf(&text, `[%d, "day %02d", %s, "%x"]`, row, row/512, few, row*row)
+		}
+		m, err := arrowbatch.NewMessage(arrowtest.Rows(t, schema, text.String()), arrowbatch.Packed)
+		require.NoError(t, err)
+		checked, err := m.CheckPacked(schema, func(int) bool { return false })
+		require.NoError(t, err)
+		require.Equal(t, []string{"unique"}, arrowcast.Names(checked.Unpacked.Schema()))
+		b, err := arrowbatch.Assemble(arrowbatch.Header{WriterID: -1, Sequence: -1}, m, nil)
+		require.NoError(t, err)
+		clear(b[arrowbatch.HeaderSize:]) // so that the statistics can come only from the offer
+		l.batches, l.end = []arrowbatch.Batch{b}, m.Rows
+
+		c := New(l, Options{MemoryBytes: 1 << 20, Log: slog.New(slog.DiscardHandler)})
+		defer c.Close()
+		c.OfferChecked(bucket, b, checked, l.table.Newest())
+		c.Written(bucket, 0, l.end)
+		for filter, want := range map[string]string{
+			"n = 4095": "0", "n = 4096": "1", "n > 20479": "", "s = 'day 20'": "2", "s < 'day 00'": "",
+			"few is null": "12", "few is not null": "0234", "few > 'z'": "", `"unique" > 'g'`: "",
+		} {
+			require.Equal(t, want, needed(t, c, l, filter), filter)
+		}
+		require.Contains(t, needed(t, c, l, "few = 'rare'"), "3")
+	})
+}

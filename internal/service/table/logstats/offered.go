@@ -36,26 +36,59 @@ func (c *Cache) Offer(bucket meta.BucketID, b arrowbatch.Batch, plain arrowbatch
 	if stored, err := b.Message(); err != nil || stored.Codec == arrowbatch.None {
 		return
 	}
-	h, fields := b.Header(), zoneFields(newest)
-	count := ((h.End()-1)/ZoneRows - h.BaseOffset/ZoneRows + 1) * int64(len(fields))
-	limit := min(maxOfferedBytes, c.o.MemoryBytes/2)
-	if h.SchemaID != newest.ID || count*summaryBytes > limit {
+	if b.Header().SchemaID != newest.ID {
 		return
 	}
 	rows, err := plain.View(newest.Schema)
 	if err != nil { // the background work meets it again
 		return
 	}
-	summaries := make([]filter.Summary, count)
-	next := h.BaseOffset
-	for zone := range slices.Chunk(summaries, len(fields)) {
-		end := min(zoneEnd(next), h.End())
-		for i, f := range fields {
-			zone[i].AddRange(rows, f.path, int(next-h.BaseOffset), int(end-h.BaseOffset))
+	c.OfferChecked(bucket, b, arrowbatch.Checked{Unpacked: rows}, newest)
+}
+
+// OfferChecked is [Cache.Offer] for a batch whose packed columns were not decoded. Their bounds may be wider than their values.
+func (c *Cache) OfferChecked(bucket meta.BucketID, b arrowbatch.Batch, checked arrowbatch.Checked, newest arrowcast.Version) {
+	h, fields := b.Header(), zoneFields(newest)
+	zones := int((h.End()-1)/ZoneRows - h.BaseOffset/ZoneRows + 1)
+	limit := min(maxOfferedBytes, c.o.MemoryBytes/2)
+	if h.SchemaID != newest.ID || int64(zones*len(fields))*summaryBytes > limit {
+		return
+	}
+	summaries := make([]filter.Summary, zones*len(fields))
+	for i, f := range fields {
+		summarize := func(s *filter.Summary, from, to int) { s.AddRange(checked.Unpacked, f.path, from, to) }
+		if i < len(checked.Outlines) && checked.Outlines[i] != nil { // the columns are the first fields
+			summarize = fromOutline(checked.Outlines[i], f.path)
 		}
-		next = end
+		next := h.BaseOffset
+		for zone := range zones {
+			end := min(zoneEnd(next), h.End())
+			summarize(&summaries[zone*len(fields)+i], int(next-h.BaseOffset), int(end-h.BaseOffset))
+			next = end
+		}
 	}
 	c.offered.add(offeredBatch{bucket, [arrowbatch.HeaderSize]byte(b), summaries}, limit)
+}
+
+// fromOutline returns a function that sets a summary to that of the rows [from, to) of a packed column.
+func fromOutline(o *arrowbatch.Outline, path []string) func(s *filter.Summary, from, to int) {
+	// Most zones need the dictionary from about its start, and as far as the one before or further.
+	var known filter.Summary
+	knownFirst, knownEnd := 0, 0
+	return func(s *filter.Summary, from, to int) {
+		first, end, hasNulls := o.Range(from, to)
+		const slack = 8 // the share of needless witnesses that is not worth starting again for
+		if needless := max(first-knownFirst, 0) + max(knownEnd-end, 0); needless*slack >= end-first || !o.HasDictionary {
+			known, knownFirst, knownEnd = filter.Summary{}, first, first
+		}
+		known.AddRange(o.Witnesses, path, min(first, knownFirst), knownFirst)
+		known.AddRange(o.Witnesses, path, knownEnd, max(end, knownEnd))
+		knownFirst, knownEnd = min(first, knownFirst), max(end, knownEnd)
+		*s = known
+		if hasNulls {
+			s.AddNull()
+		}
+	}
 }
 
 func (o *offered) add(b offeredBatch, maxBytes int64) {

@@ -3,8 +3,6 @@ package tableservice
 import (
 	"time"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 )
 
@@ -36,8 +34,8 @@ type bulkDetector struct {
 	lingering   int // batches in a row, up to the newest
 }
 
-// arrived decides about a batch.
-func (d *bulkDetector) arrived(rows arrow.RecordBatch, now time.Time) {
+// arrived decides about a batch that takes so many bytes in memory.
+func (d *bulkDetector) arrived(bytes int64, now time.Time) {
 	gap := now.Sub(d.submittedAt)
 	switch {
 	case d.last == nil || gap >= bulkPause:
@@ -53,7 +51,7 @@ func (d *bulkDetector) arrived(rows arrow.RecordBatch, now time.Time) {
 		d.resumeAt = d.resumeAt.Add(bulkPause)
 	}
 	isAtLimit := d.maxLingering > 0 && d.lingering == d.maxLingering
-	if !d.isPipelined || isAtLimit || now.Before(d.resumeAt) || !isLarge(rows) {
+	if !d.isPipelined || isAtLimit || now.Before(d.resumeAt) || bytes < bulkBytes {
 		d.lingering = 0
 		return
 	}
@@ -67,14 +65,6 @@ func isDurable(p *logtablet.Pending) bool {
 	default:
 		return false
 	}
-}
-
-func isLarge(rows arrow.RecordBatch) bool {
-	var size uint64
-	for _, column := range rows.Columns() {
-		size += column.Data().SizeInBytes()
-	}
-	return size >= bulkBytes
 }
 
 // linger returns how long the rows of the newest batch may wait.

@@ -100,7 +100,7 @@ func (s *Buckets) settleIfLocked(ctx context.Context, b protocol.Bucket) error {
 // WriteIfUnchanged is [Writer.Write] for rows of one bucket, with the table's newest schema. They replace or delete those of their
 // keys, unless one of these has changed from the offset since on. An error with [flightrpc.ReasonConflict] says so. lock may be empty.
 func (w *Writer) WriteIfUnchanged(ctx context.Context, to routing.Target, rows arrow.RecordBatch, changes []byte, since int64, lock string) error {
-	if err := w.admitRows(rows); err != nil {
+	if err := w.admitBytes(kvtablet.BatchBytes(rows)); err != nil {
 		return err
 	}
 	if err := w.begin(ctx, Input{}); err != nil {

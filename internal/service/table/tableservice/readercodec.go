@@ -13,15 +13,20 @@ import (
 type RemoteReader struct {
 	// AcceptsZstd is needed because zstd is optional in Arrow. A table's own compression takes precedence over it.
 	AcceptsZstd bool
-	// AcceptsPlanes means that the reader takes every batch as it is stored.
-	AcceptsPlanes bool
+	// AcceptsPlanes and AcceptsPacked mean that the reader takes batches of those codecs as they are stored.
+	AcceptsPlanes, AcceptsPacked bool
 	// IsOnLoopback means that compressing a batch would cost more than sending its bytes.
 	IsOnLoopback bool
 }
 
+// Refuses reports whether a codec is one of our own that the reader does not know.
+func (r RemoteReader) Refuses(codec arrowbatch.Codec) bool {
+	return (codec == arrowbatch.Planes && !r.AcceptsPlanes) || (codec == arrowbatch.Packed && !r.AcceptsPacked)
+}
+
 type remoteReaderKey struct{}
 
-// WithRemoteReader makes the scans under ctx compress their batches for a reader. They also leave [arrowbatch.Planes] on batches
+// WithRemoteReader makes the scans under ctx compress their batches for a reader. They also leave our own codecs on batches
 // that the reader is to get uncompressed, since the listener decodes those into its own buffers. They wait for the memory
 // of large batches.
 func WithRemoteReader(ctx context.Context, reader RemoteReader) context.Context {
@@ -31,31 +36,32 @@ func WithRemoteReader(ctx context.Context, reader RemoteReader) context.Context 
 // readableOutput returns the output for a scan of t, which is nil for a topic.
 func readableOutput(ctx context.Context, t *tablecatalog.Table, out Output) Output {
 	reader, isRemote := ctx.Value(remoteReaderKey{}).(RemoteReader)
-	if !isRemote || t == nil || reader.AcceptsPlanes {
+	if !isRemote || t == nil || (reader.AcceptsPlanes && reader.AcceptsPacked) {
 		return out
 	}
 	chosen, _ := arrowbatch.ParseCodec(t.Options.Compression) // the catalog has checked it
 	switch {
 	case chosen != arrowbatch.None:
-		return recompressing{Output: out, from: arrowbatch.Planes, to: chosen}
+		return recompressing{Output: out, from: reader.Refuses, to: chosen}
 	case t.Options.Compression != "":
 		return out
-	case !reader.AcceptsZstd:
-		return recompressing{Output: out, from: arrowbatch.Zstd, to: arrowbatch.None}
+	case !reader.AcceptsZstd && !reader.AcceptsPlanes:
+		return recompressing{Output: out, from: func(c arrowbatch.Codec) bool { return c == arrowbatch.Zstd }, to: arrowbatch.None}
 	case reader.IsOnLoopback:
 		return out
 	}
-	return recompressing{Output: out, from: arrowbatch.Planes, to: arrowbatch.Zstd}
+	return recompressing{Output: out, from: reader.Refuses, to: arrowbatch.Zstd}
 }
 
-// recompressing gives the batches of one codec another.
+// recompressing gives the batches of some codecs another.
 type recompressing struct {
 	Output
-	from, to arrowbatch.Codec
+	from func(arrowbatch.Codec) bool
+	to   arrowbatch.Codec
 }
 
 func (o recompressing) Send(b Batch) (err error) {
-	if b.Codec == o.from {
+	if o.from(b.Codec) {
 		b.Message, err = b.Recompress(o.to)
 	}
 	if err != nil {

@@ -28,8 +28,8 @@ const (
 	maxMaxWaitMs     = 30_000
 )
 
-// Batch is encoded rows and their place in the log. Its buffers are shared and must not be changed. They may have the codec
-// [arrowbatch.Planes], which only a reader that accepts it may be sent.
+// Batch is encoded rows and their place in the log. Its buffers are shared and must not be changed. They may have one of our own
+// codecs, which only a reader that accepts it may be sent.
 type Batch struct {
 	arrowbatch.Message
 	Info protocol.Batch

@@ -182,10 +182,10 @@ func (s *sender) send(m arrowbatch.Message, info protocol.Batch) error {
 	return s.flush()
 }
 
-// encodedSize returns about how many bytes a reader is sent. Byte planes count uncompressed, as most readers get them.
+// encodedSize returns about how many bytes a reader is sent. Our own codecs count uncompressed, as most readers get them.
 func encodedSize(m arrowbatch.Message) int {
 	size := len(m.Metadata())
-	if m.Codec == arrowbatch.Planes {
+	if m.Codec.IsOwn() {
 		return size + int(m.DecodedSize())
 	}
 	for _, part := range m.Body() {

@@ -37,6 +37,9 @@ const staleAfter = 200 * time.Millisecond
 // keep the tablets of finished partitions in memory.
 const sinkIdleTime = 5 * time.Minute
 
+// maxMessageBytes leaves room in a batch for its header and the metadata of its message.
+const maxMessageBytes = arrowbatch.MaxBytes - 1<<20
+
 // durable waits for a submitted batch. Those of a sink must be called in order.
 type durable func() (flightrpc.Appended, error)
 
@@ -210,8 +213,7 @@ func (s *sink) submit(ctx context.Context, rows arrow.RecordBatch, info flightrp
 	if s.local.KV != nil {
 		return s.upsert(ctx, rows, info, c.anew)
 	}
-	const headroom = 1 << 20 // for the header and the message metadata
-	maxBytes := arrowbatch.MaxBytes - headroom
+	maxBytes := maxMessageBytes
 	if isAtomic(info) {
 		maxBytes = math.MaxInt32
 	}
@@ -230,7 +232,7 @@ func (s *sink) append(ctx context.Context, info flightrpc.PutBatch, c compressio
 	if err != nil {
 		return nil, err
 	}
-	header := arrowbatch.Header{SchemaID: s.writer.binding.columns.ID, WriterID: valueOr(s.writer.command.WriterID, -1), Sequence: valueOr(info.Sequence, -1)}
+	header := s.header(info)
 	batches := make([]arrowbatch.Batch, len(messages))
 	for i, m := range messages {
 		m, err := c.forLog(m, s.writer.binding.columns.Schema)
@@ -245,6 +247,17 @@ func (s *sink) append(ctx context.Context, info flightrpc.PutBatch, c compressio
 			return nil, err
 		}
 	}
+	return s.store(ctx, batches, func(i int) {
+		s.writer.writes.statistics.Offer(bucketID(s.bucket), batches[i], messages[i], s.writer.table.Newest())
+	})
+}
+
+func (s *sink) header(info flightrpc.PutBatch) arrowbatch.Header {
+	return arrowbatch.Header{SchemaID: s.writer.binding.columns.ID, WriterID: valueOr(s.writer.command.WriterID, -1), Sequence: valueOr(info.Sequence, -1)}
+}
+
+// store submits batches to the log. If the node keeps statistics, it calls offer with the index of each new one.
+func (s *sink) store(ctx context.Context, batches []arrowbatch.Batch, offer func(int)) (durable, error) {
 	pending, err := s.local.Log.SubmitLingering(ctx, s.writer.bulk.linger(), batches...)
 	if err != nil {
 		return nil, s.writer.writes.nodes.redirect(s.bucket, err)
@@ -252,8 +265,8 @@ func (s *sink) append(ctx context.Context, info flightrpc.PutBatch, c compressio
 	s.writer.bulk.submitted(pending, time.Now())
 	s.writer.overlapped = pending.Batches[0].Overlap != nil
 	if s.writer.writes.statistics != nil && !pending.Batches[0].Duplicate {
-		for i, m := range messages {
-			s.writer.writes.statistics.Offer(bucketID(s.bucket), batches[i], m, s.writer.table.Newest())
+		for i := range batches {
+			offer(i)
 		}
 	}
 	return func() (flightrpc.Appended, error) {

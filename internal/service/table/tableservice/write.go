@@ -154,16 +154,9 @@ func (s *Writes) OpenWriter(ctx context.Context, command flightrpc.Put, schema *
 // nodes run under it. After an error the writer must be closed.
 func (w *Writer) Write(ctx context.Context, batch Input) error {
 	w.release = batch.Release
-	if err := w.admitRows(batch.Rows); err != nil {
+	bytes := kvtablet.BatchBytes(batch.Rows)
+	if err := w.admit(ctx, bytes, batch.PutBatch); err != nil {
 		return err
-	}
-	if batch.Source == "" {
-		if err := w.checkNotStaged(ctx); err != nil {
-			return err
-		}
-		if err := checkNoView(w.writes.catalog, w.table); err != nil {
-			return err
-		}
 	}
 	if w.only == nil {
 		if err := w.begin(ctx, batch); err != nil {
@@ -178,7 +171,7 @@ func (w *Writer) Write(ctx context.Context, batch Input) error {
 		w.hasWarned = len(warnings) > 0
 		warning.AddAll(ctx, warnings)
 	}
-	w.bulk.arrived(batch.Rows, time.Now())
+	w.bulk.arrived(int64(bytes), time.Now())
 	if w.only != nil {
 		return w.appendBatch(ctx, batch)
 	}
@@ -188,9 +181,18 @@ func (w *Writer) Write(ctx context.Context, batch Input) error {
 	return w.endWhenDurable()
 }
 
-// admitRows fails while the disk has no room for them.
-func (w *Writer) admitRows(rows arrow.RecordBatch) error {
-	bytes := kvtablet.BatchBytes(rows)
+// admit fails while the disk has no room for a batch, or its table takes no such writes.
+func (w *Writer) admit(ctx context.Context, bytes int, info flightrpc.PutBatch) error {
+	if err := w.admitBytes(bytes); err != nil || info.Source != "" {
+		return err
+	}
+	if err := w.checkNotStaged(ctx); err != nil {
+		return err
+	}
+	return checkNoView(w.writes.catalog, w.table)
+}
+
+func (w *Writer) admitBytes(bytes int) error {
 	if err := w.writes.checkSpace(int64(bytes), 0); err != nil {
 		return err
 	}
@@ -317,7 +319,7 @@ func (c compression) forLog(m arrowbatch.Message, schema *arrow.Schema) (arrowba
 
 func (w *Writer) compressionOf(batch Input) compression {
 	sent, takesPlanes := batch.Received.Codec, w.table.Options.BytePlanes
-	if sent == arrowbatch.Planes && !takesPlanes {
+	if sent == arrowbatch.Packed || (sent == arrowbatch.Planes && !takesPlanes) {
 		sent = arrowbatch.Zstd
 	}
 	c := compression{codec: sent, anew: sent, received: batch.Received, peersTakePlanes: takesPlanes}
@@ -327,20 +329,16 @@ func (w *Writer) compressionOf(batch Input) compression {
 	case err == nil && w.table.Options.Compression != "":
 		c.codec, c.anew = chosen, chosen
 	case (batch.Source != "" || usesZstd) && isMostlyNull(batch.Rows):
-		c.codec, c.anew = arrowbatch.Zstd, arrowbatch.Zstd // with byte planes, readers would be sent all those nulls
+		c.codec, c.anew = arrowbatch.Zstd, arrowbatch.Zstd // with our own codecs, readers would be sent all those nulls
 	case usesZstd:
-		c.anew = tablecatalog.DefaultCodec
+		c.anew = w.table.DefaultCodec(w.writes.meta.View())
 	}
 	return c
 }
 
-// isMostlyNull reports whether compression would save nearly all of a batch, since a null takes as much space as a value. Jobs
-// otherwise leave compression to the tablet, so that all those nulls would be sent to other nodes and readers.
+// isMostlyNull is like [arrowbatch.Message.IsMostlyNull]. Jobs otherwise leave compression to the tablet, so that all those nulls
+// would be sent to other nodes too.
 func isMostlyNull(rows arrow.RecordBatch) bool {
-	const minRows, cellsPerValue = 64, 8
-	if rows.NumRows() < minRows {
-		return false
-	}
 	cells, values := 0, 0
 	var count func(arrow.Array)
 	count = func(column arrow.Array) {
@@ -355,7 +353,7 @@ func isMostlyNull(rows arrow.RecordBatch) bool {
 	for _, column := range rows.Columns() {
 		count(column)
 	}
-	return values*cellsPerValue <= cells
+	return arrowbatch.AreMostlyNull(rows.NumRows(), int64(cells), int64(values))
 }
 
 // appendBatch handles a batch for one bucket.
@@ -364,9 +362,10 @@ func (w *Writer) appendBatch(ctx context.Context, batch Input) error {
 	if err := w.checkSource(ctx, info); err != nil {
 		return err
 	}
+	if err := w.checkSequence(info); err != nil {
+		return err
+	}
 	switch {
-	case (w.command.WriterID == nil) != (info.Sequence == nil) || valueOr(info.Sequence, 0) < 0:
-		return invalid("writer_id and a batch_sequence that is not negative go together")
 	case batch.Rows.NumRows() == 0:
 		return invalid("the batch has no rows")
 	case info.Omitted != nil && (!w.table.Keyed() || w.command.SchemaID == nil ||
@@ -395,6 +394,18 @@ func (w *Writer) appendBatch(ctx context.Context, batch Input) error {
 	if err != nil {
 		return err
 	}
+	return w.acknowledge(durable)
+}
+
+func (w *Writer) checkSequence(info flightrpc.PutBatch) error {
+	if (w.command.WriterID == nil) != (info.Sequence == nil) || valueOr(info.Sequence, 0) < 0 {
+		return invalid("writer_id and a batch_sequence that is not negative go together")
+	}
+	return nil
+}
+
+// acknowledge reports a submitted batch for one bucket once it is durable.
+func (w *Writer) acknowledge(durable durable) error {
 	unacknowledged := w.unacknowledged.Add(1)
 	if w.command.WriterID != nil && unacknowledged >= idempotentWindow {
 		w.only.expedite()
@@ -489,6 +500,7 @@ func (w *Writer) routeGroup(ctx context.Context, group routing.Group, c compress
 func (s *Writes) InitWriter(ctx context.Context) (w flightrpc.Writer, err error) {
 	if err = s.access.authorize(ctx, flightrpc.ActionInitWriter, ""); err == nil {
 		w.ID, err = s.newWriterID(ctx)
+		w.MayPack = tablecatalog.HasPackedColumns(s.meta.View())
 	}
 	return w, err
 }

@@ -157,7 +157,7 @@ func (op *opener) backgroundCodec(id meta.TableID) arrowbatch.Codec {
 		return arrowbatch.None
 	}
 	if table.Options.Compression == "" {
-		return tablecatalog.DefaultCodec
+		return table.DefaultCodec(op.o.Meta.View())
 	}
 	codec, _ := arrowbatch.ParseCodec(table.Options.Compression) // an unknown one is None
 	return codec
