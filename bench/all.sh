@@ -30,7 +30,7 @@ as_figures() {
 }
 
 published=(
-	keys planes views large fluss sql load statements dashboard tpch loads replicaloads topics flusher ingest replicas failover starts distant capture coldreads restore
+	keys planes views large fluss writers sql load statements dashboard tpch loads replicaloads topics flusher ingest replicas failover starts distant capture coldreads restore
 	network coordinator zones sustained keyed libraries
 )
 
@@ -45,6 +45,7 @@ run_keyed() { program ./bench/cluster -keyed floor,tidemark,kafka -partitions 30
 run_failover() { program ./bench/cluster -etcd failover -rounds 1; }
 run_distant() { program ./bench/distant -run '(5,000/s|unthrottled|franz-go, 5,000/s.*250ms|WAL store.*|long tail.*)$'; }
 run_fluss() { peer_bench 'Fluss/^(fluss|synced|tidemark)$'; }
+run_writers() { peer_bench Writers; }
 run_large() { peer_bench Fluss/large; }
 run_keys() { peer_bench 'Keys/^(tenth|all|3million)$'; }
 run_planes() { python_bench venv bench/planes.py 10 3; }
@@ -124,7 +125,7 @@ if [ "${1:-}" = --unrecorded ]; then
 fi
 
 names=("${@:-${published[@]}}")
-declare -A peers=([fluss]=fluss [large]=fluss [mirror]=mirrormaker [capture]=connector [http]=httpbench [views]=flink [zones]=spring)
+declare -A peers=([fluss]=fluss [writers]=fluss [large]=fluss [mirror]=mirrormaker [capture]=connector [http]=httpbench [views]=flink [zones]=spring)
 for name in "${names[@]}"; do
 	declare -F "run_$name" >/dev/null || { echo "no benchmark is called $name; there are: $(compgen -A function run_ | cut -c5- | xargs)" >&2; exit 2; }
 	if [ -n "${peers[$name]:-}" ]; then interop/setup.sh peers "${peers[$name]}"; fi

@@ -35,7 +35,7 @@ const (
 
 var (
 	appendCopies = flag.Int("appends.millions", 4, "the millions of rows that each writer of BenchmarkAppends sends")
-	appendRounds = flag.Int("appends.rounds", 3, "the rounds of BenchmarkAppends")
+	appendRounds = flag.Int("appends.rounds", 3, "the rounds of BenchmarkAppends and BenchmarkWriters")
 )
 
 // appendSystem is a program with the options of its tables.
@@ -44,30 +44,37 @@ type appendSystem struct {
 	options      protocol.Options
 }
 
-// appendRig has the clients, and the figures of all rounds.
+// appendRig has the clients with their rows, and the figures of all rounds.
 type appendRig struct {
 	b       *testing.B
 	batches []arrow.RecordBatch
+	copies  int   // of the batches that a writer sends
+	rows    int64 // in all copies
 	// python runs a step of bench/append.py, and returns its CPU time.
 	python func(address, table, step string) time.Duration
 	names  []string // of the figures, in order
 	values map[figure.Key][]float64
 }
 
-func newAppendRig(b *testing.B) *appendRig {
-	r := &appendRig{b: b, values: map[figure.Key][]float64{}}
+func generatedBatches() (batches []arrow.RecordBatch) {
+	tableStep{operation: "append", rows: appendRows}.eachBatch(func(rows arrow.RecordBatch) { batches = append(batches, rows) })
+	return batches
+}
+
+func newAppendRig(b *testing.B, batches []arrow.RecordBatch, copies int) *appendRig {
+	r := &appendRig{b: b, batches: batches, copies: copies, values: map[figure.Key][]float64{}}
 	file, err := os.Create(filepath.Join(b.TempDir(), "rows.arrow"))
 	require.NoError(b, err)
-	writer, err := ipc.NewFileWriter(file, ipc.WithSchema(eventSchema))
+	writer, err := ipc.NewFileWriter(file, ipc.WithSchema(batches[0].Schema()))
 	require.NoError(b, err)
-	tableStep{operation: "append", rows: appendRows}.eachBatch(func(rows arrow.RecordBatch) {
-		r.batches = append(r.batches, rows)
+	for _, rows := range batches {
+		r.rows += rows.NumRows() * int64(copies)
 		require.NoError(b, writer.Write(rows))
-	})
+	}
 	require.NoError(b, writer.Close())
 	require.NoError(b, file.Close())
 
-	script := exec.CommandContext(b.Context(), install.Path("venv", "bin", "python"), install.Peer("run.py"), "bench/append.py", file.Name(), strconv.Itoa(*appendCopies))
+	script := exec.CommandContext(b.Context(), install.Path("venv", "bin", "python"), install.Peer("run.py"), "bench/append.py", file.Name(), strconv.Itoa(copies))
 	script.Stderr = os.Stderr
 	steps, err := script.StdinPipe()
 	require.NoError(b, err)
@@ -90,7 +97,7 @@ func (r *appendRig) add(s tableServer, what string, total float64) {
 	if !slices.Contains(r.names, what) {
 		r.names = append(r.names, what)
 	}
-	key, value := figure.Key{What: what, System: s.name}, total/float64(appendRows**appendCopies)
+	key, value := figure.Key{What: what, System: s.name}, total/float64(r.rows)
 	r.values[key] = append(r.values[key], value)
 	figure.Add(what, s.name, value)
 }
@@ -149,21 +156,28 @@ func (r *appendRig) measureScan(s tableServer, what string, scan func() time.Dur
 func (r *appendRig) writeFromGo(client *tableclient.Client, table string) {
 	writer, err := client.NewWriter(r.b.Context(), table, tableclient.WriterOptions{})
 	require.NoError(r.b, err)
-	for _, rows := range slices.Repeat(r.batches, *appendCopies) {
+	for _, rows := range slices.Repeat(r.batches, r.copies) {
 		require.NoError(r.b, writer.Write(rows))
 	}
 	require.NoError(r.b, writer.Close())
 }
 
-func (r *appendRig) round(system appendSystem) {
-	b, store := r.b, r.b.TempDir()
+// startUploading starts a server that soon uploads what it is sent. The caller must kill it.
+func startUploading(b *testing.B, system appendSystem) (*server.Server, tableServer) {
+	store := b.TempDir()
 	args := []string{"--store", "file://" + store, "--upload.interval", uploadInterval.String()}
 	process, err := server.NewTidemark(server.TidemarkOptions{Dir: b.TempDir(), Binary: system.binary, Args: args})
 	require.NoError(b, err)
 	require.NoError(b, process.Start(b.Context()))
-	defer func() { require.NoError(b, process.Kill()) }()
 	s := driveTidemark(b, process)
 	s.name, s.dir = system.name, store
+	return process, s
+}
+
+func (r *appendRig) round(system appendSystem) {
+	b := r.b
+	process, s := startUploading(b, system)
+	defer func() { require.NoError(b, process.Kill()) }()
 	client, err := tableclient.Dial(process.FlightAddr())
 	require.NoError(b, err)
 	defer func() { _ = client.Close() }()
@@ -176,7 +190,7 @@ func (r *appendRig) round(system appendSystem) {
 	}
 	var customers int64
 	for _, rows := range r.batches {
-		customers += sumCustomers(rows) * int64(*appendCopies)
+		customers += sumCustomers(rows) * int64(r.copies)
 	}
 	scanFromGo := func(table string) func() time.Duration {
 		return func() time.Duration {
@@ -194,8 +208,8 @@ func (r *appendRig) round(system appendSystem) {
 	r.measureScan(s, "the scan of that from Go", scanFromGo("none"))
 }
 
-func (r *appendRig) median(what string, system appendSystem) float64 {
-	values := slices.Sorted(slices.Values(r.values[figure.Key{What: what, System: system.name}]))
+func (r *appendRig) median(what, system string) float64 {
+	values := slices.Sorted(slices.Values(r.values[figure.Key{What: what, System: system}]))
 	return values[len(values)/2]
 }
 
@@ -210,7 +224,7 @@ func BenchmarkAppends(b *testing.B) {
 		{name: "this tree", binary: binary},
 		{name: "byte planes", binary: binary, options: protocol.Options{BytePlanes: true}},
 	}
-	r := newAppendRig(b)
+	r := newAppendRig(b, generatedBatches(), *appendCopies)
 	for range *appendRounds {
 		for _, system := range systems {
 			r.round(system)
@@ -218,7 +232,7 @@ func BenchmarkAppends(b *testing.B) {
 	}
 	fmt.Println("| for a row, median | last release | this tree | ratio | with byte planes | ratio |\n|---|---:|---:|---:|---:|---:|")
 	for _, what := range r.names {
-		old, plain, planes := r.median(what, systems[0]), r.median(what, systems[1]), r.median(what, systems[2])
+		old, plain, planes := r.median(what, systems[0].name), r.median(what, systems[1].name), r.median(what, systems[2].name)
 		fmt.Printf("| %s | %.1f | %.1f | %.2f | %.1f | %.2f |\n", what, old, plain, plain/old, planes, planes/old)
 	}
 }

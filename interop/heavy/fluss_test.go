@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	flussVersion                 = "0.9.1-incubating"
+	flussVersion                 = "1.0.0"
 	logBatchRows, keyedBatchRows = 20_000, 5_000
 	// In the table wideTable, a row's page is random text of widePageBytes.
 	wideTable, widePageBytes, wideBatchRows = "wide", 1000, 1000
 	smallLimitMiB                           = 256
 )
 
-var flussScale = flag.Float64("fluss.scale", 1, "multiplies the rows of BenchmarkFluss and BenchmarkKeys")
+var flussScale = flag.Float64("fluss.scale", 1, "multiplies the rows of BenchmarkFluss, BenchmarkWriters and BenchmarkKeys")
 
 func scaled(rows int64) int64 { return int64(float64(rows) * *flussScale) }
 

@@ -32,6 +32,7 @@ import (
 type tableServer struct {
 	name, dir string
 	pid       int
+	clientPID int    // of a peer
 	httpAddr  string // empty for a peer
 	// run returns the sum of the customers that the step has read.
 	run func(tableStep) int64
@@ -66,7 +67,7 @@ func startFluss(b *testing.B, syncs bool) tableServer {
 	require.NoError(b, client.Start())
 	b.Cleanup(func() { _ = client.Wait() }) // its context has killed it
 	sums := bufio.NewReader(output)
-	return tableServer{name: "Fluss", dir: dir, pid: pid, run: func(s tableStep) (sum int64) {
+	return tableServer{name: "Fluss", dir: dir, pid: pid, clientPID: client.Process.Pid, run: func(s tableStep) (sum int64) {
 		_, err := fmt.Fprintln(steps, s.operation, s.table, s.first, s.rows, s.keys)
 		require.NoError(b, err)
 		_, err = fmt.Fscanln(sums, &sum)

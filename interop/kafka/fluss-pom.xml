@@ -9,7 +9,7 @@
   <version>1</version>
   <packaging>pom</packaging>
   <properties>
-    <fluss.version>0.9.1-incubating</fluss.version>
+    <fluss.version>1.0.0</fluss.version>
   </properties>
   <dependencies>
     <dependency>

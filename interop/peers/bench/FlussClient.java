@@ -1,7 +1,11 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicReference;
@@ -22,16 +26,21 @@ import org.apache.fluss.metadata.TableDescriptor;
 import org.apache.fluss.metadata.TablePath;
 import org.apache.fluss.row.BinaryString;
 import org.apache.fluss.row.GenericRow;
+import org.apache.fluss.row.TimestampLtz;
 import org.apache.fluss.types.DataTypes;
 
 /**
  * Runs the steps of heavy/fluss_test.go, which defines the rows, with Fluss's client in its default settings. It reads
  * lines of OPERATION TABLE FIRST ROWS KEYS and answers each with the sum of the customers that it has read.
+ * The operation "hold" takes a file of heavy/writers_test.go in the place of TABLE, and "send" appends ROWS of those to a table that
+ * "prepare" has created.
  */
 public class FlussClient {
     static final int LOOKUPS_IN_FLIGHT = 20_000;
     static final int WIDE_PAGE_BYTES = 1000;
     static final BinaryString[] PAGES = new BinaryString[1000];
+    static Schema heldSchema;
+    static List<GenericRow> heldRows;
 
     public static void main(String[] args) throws Exception {
         for (int i = 0; i < PAGES.length; i++) {
@@ -42,6 +51,11 @@ public class FlussClient {
         try {
             for (String line = input.readLine(); line != null; line = input.readLine()) {
                 String[] words = line.split(" ");
+                if (words[0].equals("hold")) {
+                    hold(Files.readAllLines(Path.of(words[1])));
+                    System.out.println(0);
+                    continue;
+                }
                 TablePath path = TablePath.of("fluss", words[1]);
                 System.out.println(run(connection, words[0], path, Long.parseLong(words[2]), Long.parseLong(words[3]), Long.parseLong(words[4])));
             }
@@ -61,12 +75,20 @@ public class FlussClient {
             connection.getAdmin().createTable(path, TableDescriptor.builder().schema(schema.build()).distributedBy(1).build(), false).get();
             return 0;
         }
+        if (operation.equals("prepare")) {
+            connection.getAdmin().createTable(path, TableDescriptor.builder().schema(heldSchema).distributedBy(1).build(), false).get();
+            return 0;
+        }
         Table table = connection.getTable(path);
         boolean wide = path.getTableName().equals("wide");
         switch (operation) {
             case "append" -> {
                 AppendWriter writer = table.newAppend().createWriter();
                 write(writer, first, rows, i -> writer.append(row(i, i, wide)));
+            }
+            case "send" -> {
+                AppendWriter writer = table.newAppend().createWriter();
+                write(writer, first, rows, i -> writer.append(heldRows.get((int) (i % heldRows.size()))));
             }
             case "load" -> {
                 UpsertWriter writer = table.newUpsert().createWriter();
@@ -89,6 +111,41 @@ public class FlussClient {
             default -> throw new IllegalArgumentException(operation);
         }
         return 0;
+    }
+
+    static void hold(List<String> lines) {
+        String[] names = lines.get(0).split("\t"), types = lines.get(1).split("\t");
+        Schema.Builder schema = Schema.newBuilder();
+        for (int i = 0; i < names.length; i++) {
+            schema.column(names[i], switch (types[i]) {
+                case "int32" -> DataTypes.INT();
+                case "int64" -> DataTypes.BIGINT();
+                case "float64" -> DataTypes.DOUBLE();
+                case "timestamp" -> DataTypes.TIMESTAMP_LTZ(0);
+                case "utf8" -> DataTypes.STRING();
+                default -> throw new IllegalArgumentException(types[i]);
+            });
+        }
+        heldSchema = schema.build();
+        heldRows = new ArrayList<>();
+        for (String line : lines.subList(2, lines.size())) {
+            String[] cells = line.split("\t", -1);
+            GenericRow row = new GenericRow(cells.length);
+            for (int i = 0; i < cells.length; i++) {
+                row.setField(i, cells[i].equals("(null)") ? null : parse(types[i], cells[i]));
+            }
+            heldRows.add(row);
+        }
+    }
+
+    static Object parse(String type, String text) {
+        return switch (type) {
+            case "int32" -> Integer.valueOf(text);
+            case "int64" -> Long.valueOf(text);
+            case "float64" -> Double.valueOf(text);
+            case "timestamp" -> TimestampLtz.fromEpochMillis(1000 * Long.parseLong(text));
+            default -> BinaryString.fromString(text);
+        };
     }
 
     static long mix(long x) {

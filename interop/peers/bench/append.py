@@ -1,4 +1,4 @@
-"""The Python clients of BenchmarkAppends. Each line of input is a step, and the answer is its CPU time in nanoseconds.
+"""The Python clients of BenchmarkAppends and BenchmarkWriters. Each line of input is a step, and the answer is its CPU time in nanoseconds.
 
 Usage: bench/append.py ARROW_FILE COPIES
 """
@@ -10,7 +10,7 @@ import time
 import pyarrow as pa
 from pyarrow import flight
 
-BATCH_ROWS = 5120
+BATCH_ROWS = 20_000
 ACCEPT_ZSTD = (b"tidemark-accept-compression", b"zstd")
 # What the Python package sends to another machine, and what it and the SQL workers send to their own.
 READERS = {"plain": [], "remote": [ACCEPT_ZSTD], "local": [ACCEPT_ZSTD, (b"tidemark-loopback", b"true")]}
