@@ -64,7 +64,7 @@ shards:
     about: the tests of make test with every case of their sweeps, except those of the next shard and the orders
     steps:
       - tests: [./...]
-        except: [internal/node/..., cmd/..., internal/testing/integration, "tablet:EveryOrder", "internal/engine/kvtablet:EveryOrder"]
+        except: [internal/node/..., cmd/..., internal/testing/integration, "tablet:EveryOrder", "internal/engine/kvtablet:EveryOrder", "objstore/dir:EveryOrder"]
         flags: -p 4 -parallel 4
         nightly: &long-sweeps >-
           RAPID_CHECKS=5000 LOG_FAULT_RUNS=5000 LOG_COMPACTION_RUNS=5000 MIRROR_SEEDS=100 TIDEMARK_MOVE_ROUNDS=48
@@ -159,6 +159,13 @@ shards:
         flags: -cpu 1 -skip '/^(catalog_in_the_bucket|shared_metadata_log|two_stores)$'
         env: GOGC=400 TEST_FAULTS=1
         nightly: TEST_FAULTS=2
+
+  - name: orders-journal
+    about: every order of the calls of the file system with up to two faults, for the journal of a directory and its seal
+    steps:
+      - tests: [objstore/dir/orders_test.go]
+        flags: -cpu 1
+        env: GOGC=400
 
   - name: orders-full-wal
     about: the scenes of a full WAL store, and of a reader beside two contenders

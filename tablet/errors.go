@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/stream"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -69,6 +70,9 @@ func (e kindError) Unwrap() []error { return []error{e.kind, e.cause} }
 // classify makes an error match the exported one of its kind, if there is one.
 func classify(err error) error {
 	err = reword(err)
+	if _, isGap := errors.AsType[*wal.WALGapError](err); isGap {
+		return kindError{ErrCorrupt, err}
+	}
 	for _, kind := range kinds {
 		for _, cause := range kind.causes {
 			if errors.Is(err, cause) {

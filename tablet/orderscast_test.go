@@ -24,6 +24,7 @@ import (
 	"github.com/tidemark-io/tidemark/objstore/mem"
 	"github.com/tidemark-io/tidemark/tablet"
 	"github.com/tidemark-io/tidemark/tablet/internal/driver"
+	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
 // deployment says where the processes of a scene keep their metadata and their WAL.
@@ -34,6 +35,7 @@ type deployment struct {
 	overwritesWAL bool
 	hasHistory    bool // the stores seem to remember deleted objects
 	hedges        bool // A has a [slowStore]
+	isDirectory   bool // the store is a directory, and the calls of its file system in the WAL's folders have the faults
 	// withoutWALStore has the names of the processes that do not get it all the same.
 	withoutWALStore string
 }
@@ -73,6 +75,7 @@ type cast struct {
 	bucket     *mem.Bucket
 	walBucket  *mem.Bucket
 	walVolume  *volume // of walBucket
+	disk       *memfs.FS
 	metadata   *metatest.Memory
 	history    *history
 	hedged     hedgedPut
@@ -90,7 +93,7 @@ type cast struct {
 func (d deployment) play(scene func(*cast)) orders.Scene {
 	return func(w *orders.World) {
 		c := &cast{
-			World: w, deployment: d, bucket: mem.NewBucket(time.Now), walBucket: mem.NewBucket(time.Now),
+			World: w, deployment: d, bucket: mem.NewBucket(time.Now), walBucket: mem.NewBucket(time.Now), disk: memfs.New(),
 			metadata: metatest.NewMemory("cluster"), history: &history{world: w}, backends: map[string]*orders.Backend{},
 		}
 		c.walVolume = &volume{Store: c.walBucket.Open()}
@@ -137,6 +140,9 @@ func (c *cast) finish() {
 }
 
 func (c *cast) store(process string) objstore.Store {
+	if c.deployment.isDirectory {
+		return c.directory(process)
+	}
 	var base objstore.Store = c.bucket.Open()
 	if c.deployment.overwritesWAL {
 		base = overwritingStore{base}

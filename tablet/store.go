@@ -34,8 +34,8 @@ type Options struct {
 	// Etcd lets several processes have the store open, each with other tablets. Use it with a store always or never.
 	Etcd Etcd
 	// PutInterval is the least time between two PUTs of appends, unless they are full. It bounds the cost of requests, and does not
-	// delay an append to an idle store. The default is 5 ms for a directory. For a cloud it is 250 ms, or 50 ms while a caller
-	// waits. Negative is none.
+	// delay an append to an idle store. By default, small appends and those that a caller waits for have none in a directory on
+	// a local disk, and others have 5 ms. For a cloud it is 250 ms, or 50 ms while a caller waits. Negative is none.
 	PutInterval time.Duration
 	// WriterTTL is how long an idle writer's sequence numbers are remembered. The default is 7 days.
 	WriterTTL time.Duration

@@ -3,7 +3,8 @@ package meta
 import "github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 
 // OpenWAL notes that the write-ahead log of the node's present epoch begins at Start, a multiple of [catalog.Window] that is
-// not below the recorded one (MD-15). Result: nothing; rejected as [NodeEpochMismatch] or [InvalidArgument].
+// not below the recorded one (MD-15). From [LevelRelease0120] on, a new epoch can begin lower, see [catalog.MayBeginAgain].
+// Result: nothing; rejected as [NodeEpochMismatch] or [InvalidArgument].
 type OpenWAL struct {
 	Node      int32
 	NodeEpoch int64
@@ -31,6 +32,12 @@ func (c CloseWAL) encode(w *writer) { w.node(c.Node, c.NodeEpoch); w.i64(c.Start
 func (c OpenWAL) apply(t *transition) Result {
 	if r := t.checkNode(c.Node, c.NodeEpoch); r.Code != OK {
 		return r
+	}
+	row, _ := treeGet(t.next.nodes, c.Node)
+	beginsAgain := c.Start == catalog.OrderedFrom && row.WALEpoch != c.NodeEpoch && catalog.MayBeginAgain(int64(row.WALStart))
+	if beginsAgain && t.next.level >= LevelRelease0120 {
+		row.WALStart = 0
+		t.next.nodes = treeSet(t.next.nodes, c.Node, row)
 	}
 	return t.placeWAL(c.Node, c.NodeEpoch, c.Start)
 }

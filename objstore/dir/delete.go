@@ -17,7 +17,20 @@ import (
 func (s *Store) Delete(ctx context.Context, keys ...string) error {
 	failed := map[string]*objstore.Error{}
 	byDir := map[string][]string{}
+	var valid []string
 	for _, key := range keys {
+		if err := s.writable(ctx, objstore.OpDelete, key); err != nil {
+			failed[key] = err.(*objstore.Error)
+			continue
+		}
+		valid = append(valid, key)
+	}
+	notErased := s.eraseRecords(ctx, valid) // first, since a file hides the record that it has replaced
+	for _, key := range valid {
+		if err := notErased[key]; err != nil {
+			failed[key] = s.fail(objstore.OpDelete, key, err)
+			continue
+		}
 		if err := s.unlink(ctx, key); err != nil {
 			failed[key] = err
 			continue
@@ -48,7 +61,7 @@ func (s *Store) Delete(ctx context.Context, keys ...string) error {
 
 // unlink removes an object's name; it is no error if there is no object.
 func (s *Store) unlink(ctx context.Context, key string) *objstore.Error {
-	if err := s.writable(ctx, objstore.OpDelete, key); err != nil {
+	if err := s.usable(ctx, objstore.OpDelete, key); err != nil {
 		return err.(*objstore.Error)
 	}
 	_, err := s.stat(key) // so that an empty directory is not taken for an object
@@ -61,6 +74,7 @@ func (s *Store) unlink(ctx context.Context, key string) *objstore.Error {
 	if err != nil {
 		return s.fail(objstore.OpDelete, key, err)
 	}
+	s.forgetFile(ctx, key)
 	return nil
 }
 
@@ -84,7 +98,7 @@ func (s *Store) settleDelete(dir string) error {
 	return nil
 }
 
-// prune removes a directory if only its mark and the remains of a dead process are in it. If that fails, or a power cut
+// prune removes a directory if only marks and the remains of a dead process are in it. If that fails, or a power cut
 // undoes it, the cost is an empty directory.
 func (s *Store) prune(dir string) bool {
 	entries, err := s.fs.List(dir)
@@ -92,11 +106,12 @@ func (s *Store) prune(dir string) bool {
 		return errors.Is(err, fs.ErrNotExist)
 	}
 	for _, e := range entries {
-		if e.Name() != markerName && !s.isDeadPin(e.Name()) {
+		isOfJournal := path.Base(dir) == journalFolder && isJournalMark(e.Name())
+		if e.Name() != markerName && !s.isDeadPin(e.Name()) && !isOfJournal {
 			return false
 		}
 	}
-	for _, e := range entries {
+	for _, e := range slices.Backward(entries) { // the seal goes after the other marks of a journal
 		if ignoreMissing(s.fs.Remove(path.Join(dir, e.Name()))) != nil {
 			return false
 		}

@@ -27,7 +27,18 @@
 // again. From then on the store changes nothing, and its errors are of no class. A failed write or file sync
 // affects one put only: the file is discarded, and a later attempt writes another one.
 //
-// Objects carry no checksum: a bit that flips on the disk is found by the checksums inside the objects, if it is found.
+// # The journal of a WAL
+//
+// A file costs several system calls and two syncs. So on a local file system, the writer of a WAL appends its objects of up to 256 KiB
+// to a journal in their folder, with one synced write each. All calls of all stores show those records as objects. Any other put or
+// delete in that folder first seals the journal, after which objects are files again:
+//
+//	<dir>/12/wal/tidemark-journal.0-NONCE   a segment with records
+//	<dir>/12/wal/tidemark-journal.open      the journal has not ended
+//	<dir>/12/wal/.sealed                    its owner may confirm no more records
+//	<dir>/12/wal/tidemark-journal.end-8192  it has ended at this position
+//
+// Files carry no checksum: a bit that flips on the disk is found by the checksums inside the objects, if it is found.
 package dir
 
 import (
@@ -74,6 +85,8 @@ type Store struct {
 		sync.Mutex
 		closed bool
 		failed error // why nothing is changed, such as the first directory sync that failed
+		// journals is by the key of the folder, which ends in a slash.
+		journals map[string]*journal
 	}
 }
 
@@ -151,6 +164,7 @@ func (s *Store) String() string { return s.root }
 
 // Close implements [objstore.Store].
 func (s *Store) Close() error {
+	s.closeJournals()
 	s.mu.Lock()
 	closed := s.mu.closed
 	s.mu.closed = true

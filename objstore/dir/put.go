@@ -16,21 +16,38 @@ import (
 
 // Put implements [objstore.Store].
 func (s *Store) Put(ctx context.Context, key string, data []byte) error {
-	return s.put(ctx, objstore.OpPut, key, data, s.fs.Rename)
+	if err := s.put(ctx, objstore.OpPut, key, data); err != nil {
+		return err
+	}
+	if err := s.replaceRecord(ctx, key); err != nil {
+		return s.fail(objstore.OpPut, key, err)
+	}
+	return nil
 }
 
 // PutIfAbsent implements [objstore.Store].
 func (s *Store) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	return s.put(ctx, objstore.OpPutIfAbsent, key, data, s.fs.Link)
+	return s.put(ctx, objstore.OpPutIfAbsent, key, data)
 }
 
-func (s *Store) put(
-	ctx context.Context, op objstore.Op, key string, data []byte, name func(from, to string) error,
-) error {
+func (s *Store) put(ctx context.Context, op objstore.Op, key string, data []byte) error {
 	if err := s.writable(ctx, op, key); err != nil {
 		return err
 	}
+	isStored, err := s.admit(ctx, op, key, data)
+	if err != nil {
+		return s.fail(op, key, err)
+	}
+	if isStored {
+		return nil
+	}
+	return s.putFile(ctx, op, key, data)
+}
+
+func (s *Store) putFile(ctx context.Context, op objstore.Op, key string, data []byte) error {
+	name := s.fs.Rename
 	if op == objstore.OpPutIfAbsent {
+		name = s.fs.Link
 		// Before anything is written; the link decides for those that come at the same time.
 		if _, err := s.stat(key); err == nil {
 			return s.fail(op, key, s.taken(s.file(key), path.Dir(s.file(key)), fs.ErrExist))
@@ -267,6 +284,9 @@ func (u *upload) Finish() error {
 	t := u.temp
 	u.temp = nil
 	err := t.seal()
+	if err == nil {
+		_, err = u.store.admit(u.ctx, objstore.OpFinish, u.key, nil)
+	}
 	if err == nil {
 		err = u.store.publish(t.name, u.key, u.store.fs.Link)
 	}

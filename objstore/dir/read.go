@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math"
 	"path"
@@ -15,23 +16,44 @@ import (
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
-// open opens an object's file. What is not a plain file is not an object, nor is anything below an object.
-func (s *Store) open(ctx context.Context, op objstore.Op, key string) (vfs.File, fs.FileInfo, error) {
+// objectReader reads an object's file or record.
+type objectReader interface {
+	io.ReaderAt
+	io.Closer
+}
+
+// open opens an object.
+func (s *Store) open(ctx context.Context, op objstore.Op, key string) (objectReader, fs.FileInfo, error) {
 	if err := s.begin(ctx, op, key); err != nil {
 		return nil, nil, err
 	}
-	if _, err := s.stat(key); err != nil {
+	f, info, err := s.openFile(key)
+	if j, name := s.journalOf(key); j != nil && errors.Is(err, fs.ErrNotExist) {
+		f, info, err = j.open(ctx, name)
+		if errors.Is(err, fs.ErrNotExist) { // the record may just have been replaced by a file
+			f, info, err = s.openFile(key)
+		}
+	}
+	if err != nil {
 		return nil, nil, s.fail(op, key, err)
+	}
+	return f, info, nil
+}
+
+// openFile opens an object's file. What is not a plain file is not an object, nor is anything below an object.
+func (s *Store) openFile(key string) (objectReader, fs.FileInfo, error) {
+	if _, err := s.stat(key); err != nil {
+		return nil, nil, err
 	}
 	f, err := s.fs.Open(s.file(key), vfs.ReadOnly)
 	if err != nil {
-		return nil, nil, s.fail(op, key, err)
+		return nil, nil, err
 	}
 	// The object may have been replaced since: what counts is the file that is open.
 	info, err := f.Stat()
 	if err != nil {
 		f.Close()
-		return nil, nil, s.fail(op, key, err)
+		return nil, nil, err
 	}
 	return f, info, nil
 }
@@ -55,7 +77,7 @@ func (s *Store) Get(ctx context.Context, key string) ([]byte, error) {
 	if err := readFull(f, data, 0); err != nil {
 		return nil, s.fail(objstore.OpGet, key, err)
 	}
-	if s.isReadOnly {
+	if _, isRecord := info.(*record); s.isReadOnly && !isRecord { // a record was synced when it was found
 		if err := s.syncName(key); err != nil {
 			return nil, s.fail(objstore.OpGet, key, err)
 		}
@@ -84,7 +106,7 @@ func (s *Store) ReadRange(ctx context.Context, key string, p []byte, off int64) 
 }
 
 // readFull reads bytes that the file must have: they never change once it is an object.
-func readFull(f vfs.File, p []byte, off int64) error {
+func readFull(f io.ReaderAt, p []byte, off int64) error {
 	n, err := f.ReadAt(p, off)
 	if n == len(p) {
 		return nil
@@ -98,6 +120,12 @@ func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 		return objstore.Info{}, err
 	}
 	info, err := s.stat(key)
+	if j, name := s.journalOf(key); j != nil && errors.Is(err, fs.ErrNotExist) {
+		_, info, err = j.open(ctx, name)
+		if errors.Is(err, fs.ErrNotExist) { // the record may just have been replaced by a file
+			info, err = s.stat(key)
+		}
+	}
 	if err != nil {
 		return objstore.Info{}, s.fail(objstore.OpHead, key, err)
 	}
@@ -149,7 +177,7 @@ func (l *lister) walk(top string) error {
 	if err := l.ctx.Err(); err != nil {
 		return err
 	}
-	entries, err := l.store.fs.List(l.store.file(top))
+	entries, err := l.store.entries(l.ctx, top)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || top == "lost+found/" && errors.Is(err, fs.ErrPermission) {
 		return nil
 	}
@@ -164,6 +192,14 @@ func (l *lister) walk(top string) error {
 		}
 	}
 	return nil
+}
+
+// entries returns what a folder has. Its key is empty or ends in a slash.
+func (s *Store) entries(ctx context.Context, folder string) ([]fs.DirEntry, error) {
+	if j, _ := s.journalOf(folder); j != nil {
+		return j.list(ctx)
+	}
+	return s.fs.List(s.file(folder))
 }
 
 // keyPart is the part of a key that an entry stands for.

@@ -1,10 +1,8 @@
 package dir
 
 import (
-	"errors"
 	"io/fs"
 	"path"
-	"syscall"
 
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -24,7 +22,7 @@ func OpenReadOnly(fsys vfs.FS, root string) *Store {
 func (s *Store) syncName(key string) error {
 	for dir := path.Dir(s.file(key)); ; dir = path.Dir(dir) {
 		err := s.fs.SyncDir(dir)
-		if errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EINVAL) { // a file system that is never written
+		if isNeverWritten(err) {
 			return nil
 		}
 		if err != nil || dir == s.root || s.marked(dir) {

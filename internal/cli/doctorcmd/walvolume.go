@@ -20,7 +20,7 @@ const (
 	walUploads = 4
 	// fileBlock is the least that a file takes.
 	fileBlock = 4 << 10
-	// localBatchInterval is the default of wal.batch_interval for a directory.
+	// localBatchInterval is the default of wal.batch_interval for a directory without a journal, which needs the most files.
 	localBatchInterval = 5 * time.Millisecond
 )
 

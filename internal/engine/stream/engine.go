@@ -206,6 +206,7 @@ func (e *Engine) gone(ids []catalog.StreamID) {
 // stored is called by the WAL for each object, in order, once it and all before it are stored.
 func (e *Engine) stored(g *wal.Group) {
 	e.trimmer.Stored(g)
+	e.boundJournal(g.Window)
 	if e.options.Events.Acknowledged != nil {
 		e.options.Events.Acknowledged(AcknowledgedEvent{
 			Window: g.Window, Records: len(g.Items), Bytes: g.Size, Waited: time.Since(g.First),

@@ -53,6 +53,9 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	if o.OrderedWAL {
 		start = orderedStart(start)
 	}
+	if recorded, _ := o.Catalog.View().Node(o.Node); catalog.MayBeginAgain(recorded.WALStart) && o.MayJournal() {
+		start = wal.OrderedFrom
+	}
 	progress.Step(ctx, "opening the WAL")
 	if err := pace.Retry(ctx, func() error { return o.Catalog.OpenWAL(ctx, e.node, start) }); err != nil {
 		return nil, err
@@ -165,6 +168,7 @@ func (e *Engine) run(start int64, ended endedWAL) {
 	e.trimmer = wal.NewTrimmer(wal.TrimEvents{Deleted: e.walDeleted, DeleteFailed: o.Events.WALDeleteFailed}, o.Config.WALTrimPersist, e.fail)
 	hooks := wal.Hooks{Proof: o.Proof, Stored: e.stored, Retried: o.Events.PutRetried, Hedged: o.Events.PutHedged}
 	e.uploadWanted = make(chan struct{}, 1)
+	hooks.MayJournal = e.mayJournal
 	hooks.Full = e.wakeUploadOnRequest
 	if o.SeparateWAL {
 		hooks.Slow = e.UploadSoon

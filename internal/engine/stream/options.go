@@ -41,6 +41,9 @@ type Options struct {
 	// OrderedWAL begins the WAL at an offset from which its keys are in the order of the log. Listings can then skip its deleted
 	// objects, which a store with soft delete or versioning would scan. The node's later WALs stay ordered.
 	OrderedWAL bool
+	// MayJournal reports whether every process that may take a WAL over can read the journal of a store in a directory, and the catalog
+	// lets a WAL begin at its first offset again. It must not block, and never turns false. nil means never.
+	MayJournal func() bool
 	// Namespace is a part of the data objects' keys; empty is "DEFAULT".
 	Namespace string
 	// Proof returns the latest time at which it was certain that no newer epoch of the node existed: when the newest
@@ -70,6 +73,9 @@ type Config struct {
 	// WALBlockedInterval replaces WALBatchInterval, if it is shorter, for an object that a blocked writer waits for; see
 	// [Stream.Expedite]. So it bounds how many objects that are not full are written in a second.
 	WALBlockedInterval time.Duration
+	// WALJournalSkipsInterval lets an object go out as soon as the previous one is stored, while the store appends to a journal. Large
+	// objects for which no writer is blocked keep their interval.
+	WALJournalSkipsInterval bool
 	// WALMaxLinger is how long a WAL object may wait for more records if all of its own allow that; see [Admission.Linger].
 	// With 0, the default, none waits.
 	WALMaxLinger time.Duration
@@ -261,6 +267,9 @@ func (o Options) withDefaults() Options {
 	if o.Config == (Config{}) {
 		o.Config = DefaultConfig()
 	}
+	if o.MayJournal == nil {
+		o.MayJournal = func() bool { return false }
+	}
 	if o.Namespace == "" {
 		o.Namespace = format.DefaultNamespace
 	}
@@ -283,6 +292,8 @@ func (c Config) walLimits() wal.Limits {
 		MaxPutAge:       c.WALMaxPutAge,
 		IdleBytes:       c.CacheWALSize / 4,
 		HedgeAfter:      c.WALHedgeAfter,
+
+		JournalSkipsInterval: c.WALJournalSkipsInterval,
 	}
 }
 

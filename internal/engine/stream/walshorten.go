@@ -20,7 +20,8 @@ func (e *Engine) shortenWAL(ctx context.Context) error {
 	}
 	before := e.trimmer.Objects()
 	e.trimmer.PersistNow()
-	for deadline := time.Now().Add(deleteTimeout); e.trimmer.Objects() >= max(before, fewObjects) && time.Now().Before(deadline); {
+	isShortened := func() bool { return e.trimmer.Objects() < max(before, fewObjects) && !e.trimmer.IsDeleting() }
+	for deadline := time.Now().Add(deleteTimeout); !isShortened() && time.Now().Before(deadline); {
 		if err := backoff.Sleep(ctx, poll); err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ func streamKeys() []key {
 			"The largest object of the log of streams, at most 64MiB; -1 is 8MiB, at most a quarter of cache.wal_size.",
 			ofEngine(func(c stream.Config) int { return c.WALBatchBytes })),
 		durationKey("wal.batch_interval", func(s *Server) *time.Duration { return &s.Streams.WALBatchInterval }, automatic, 0,
-			"The shortest time between two objects of the log of streams that are not full: longer costs less and acknowledges later; -1 is 250ms, or 5ms if the log is in a directory, which wal-store or else store names.",
+			"The shortest time between two objects of the log of streams that are not full: longer costs less and acknowledges later; -1 is 250ms, or if wal-store or else store names a directory, none for small writes and at most 5ms.",
 			ofEngine(func(c stream.Config) time.Duration { return c.WALBatchInterval })),
 		durationKey("wal.blocked_interval", func(s *Server) *time.Duration { return &s.Streams.WALBlockedInterval }, automatic, 0,
 			"Replaces a longer wal.batch_interval while a writer can send no more until it is acknowledged; -1 is 50ms, or wal.batch_interval if that is set.",

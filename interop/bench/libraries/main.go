@@ -30,8 +30,8 @@ type row struct {
 	measure func(dir string) (work, floor cost)
 }
 
-// cost is the time and allocations of one operation, for the whole process.
-type cost struct{ micros, allocations float64 }
+// cost is the CPU time, elapsed time and allocations of one operation, for the whole process.
+type cost struct{ micros, elapsedMicros, allocations float64 }
 
 var (
 	rows       []row
@@ -52,7 +52,7 @@ func main() {
 	}
 	wanted := regexp.MustCompile(*pattern)
 	defer runtime.KeepAlive(&sink)
-	fmt.Printf("%-52s %10s %10s %8s %12s\n", "", "CPU µs", "floor µs", "ratio", "allocations")
+	fmt.Printf("%-52s %10s %10s %8s %12s %12s %10s %8s\n", "", "CPU µs", "floor µs", "ratio", "allocations", "elapsed µs", "floor µs", "ratio")
 	for _, r := range rows {
 		if wanted.MatchString(r.name) {
 			r.run(*rounds)
@@ -61,20 +61,24 @@ func main() {
 }
 
 func (r row) run(rounds int) {
-	columns := []string{"CPU µs", "floor µs", "ratio", "allocations"}
+	columns := []string{"CPU µs", "floor µs", "ratio", "allocations", "elapsed µs", "elapsed floor µs", "elapsed ratio"}
 	values := make([][]float64, len(columns))
 	for range rounds {
 		dir := must(os.MkdirTemp("", "libraries"))
 		work, floor := r.measure(dir)
 		check(os.RemoveAll(dir))
 		allocations := math.Round(10*work.allocations) / 10 // a few for a whole round are none for a batch
-		for i, value := range []float64{work.micros, floor.micros, work.micros / floor.micros, allocations} {
+		for i, value := range []float64{
+			work.micros, floor.micros, work.micros / floor.micros, allocations,
+			work.elapsedMicros, floor.elapsedMicros, work.elapsedMicros / floor.elapsedMicros,
+		} {
 			values[i] = append(values[i], value)
 			figure.Add(r.name, columns[i], value)
 		}
 	}
 	median := func(column int) float64 { return slices.Sorted(slices.Values(values[column]))[rounds/2] }
-	fmt.Printf("%-52s %10.3f %10.3f %8.2f %12.2f\n", r.name, median(0), median(1), median(2), median(3))
+	fmt.Printf("%-52s %10.3f %10.3f %8.2f %12.2f %12.3f %10.3f %8.2f\n",
+		r.name, median(0), median(1), median(2), median(3), median(4), median(5), median(6))
 }
 
 // measure runs work, which makes n operations.
@@ -82,11 +86,14 @@ func measure(n int, work func()) cost {
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
-	began := processTime()
+	began, usedBefore := time.Now(), processTime()
 	pprof.Do(ctx, pprof.Labels("measured", "yes"), func(context.Context) { work() })
-	used := processTime() - began
+	elapsed, used := time.Since(began), processTime()-usedBefore
 	runtime.ReadMemStats(&after)
-	return cost{micros: used.Seconds() * 1e6 / float64(n), allocations: float64(after.Mallocs-before.Mallocs) / float64(n)}
+	return cost{
+		micros: used.Seconds() * 1e6 / float64(n), elapsedMicros: elapsed.Seconds() * 1e6 / float64(n),
+		allocations: float64(after.Mallocs-before.Mallocs) / float64(n),
+	}
 }
 
 func repeat(n int, operation func()) cost {

@@ -52,7 +52,7 @@ type Catalog interface {
 	RegisterNode(ctx context.Context, r Registration) (epoch int64, err error)
 
 	// OpenWAL notes that the node's log of this epoch begins at start (MD-15): a multiple of [Window] and not below the
-	// one recorded, otherwise [ErrInvalidArgument].
+	// one recorded, otherwise [ErrInvalidArgument]. A catalog that admits it lets a new epoch begin lower; see [MayBeginAgain].
 	OpenWAL(ctx context.Context, n Node, start int64) error
 
 	// CloseWAL notes that the node's log was closed cleanly, so that nothing needs recovery and the next one may begin at

@@ -42,6 +42,13 @@ func (t *Trimmer) Objects() int {
 	return len(t.mu.ledger.objects)
 }
 
+// IsDeleting reports whether objects may be deleted and are still there.
+func (t *Trimmer) IsDeleting() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.mu.ledger.deletable()) > 0
+}
+
 // PersistNow writes the trim offset without waiting for an append, so that the objects below it are deleted.
 func (t *Trimmer) PersistNow() {
 	t.submitSentinel()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/journalhint"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 )
@@ -19,6 +20,8 @@ type Limits struct {
 	BatchInterval time.Duration
 	// BlockedInterval replaces BatchInterval, if it is shorter, for a group that a blocked writer waits for.
 	BlockedInterval time.Duration
+	// JournalSkipsInterval lets small groups, and those of a blocked writer, go out without an interval while the store has a journal.
+	JournalSkipsInterval bool
 	// MaxLinger bounds how long a group waits for more records if all of its own may linger.
 	MaxLinger time.Duration
 	// MaxUnflushed bounds the bytes of frames that are not acknowledged.
@@ -90,6 +93,7 @@ func (g *Group) byPlace() []*walItem {
 //	submit --> open group --seal--> sealed (in window order) --takeUploads--> in flight --finish--> popped from the head
 type walQueue struct {
 	limits     Limits
+	journal    journalhint.Writer
 	start      int64 // the window of the first group
 	next       int64 // of the next one
 	open       *Group
@@ -149,11 +153,7 @@ func (q *walQueue) deadline() (time.Time, bool) {
 	if q.open == nil || !q.mayUpload() {
 		return time.Time{}, false
 	}
-	interval := q.limits.BatchInterval
-	if q.open.blocked {
-		interval = min(interval, q.limits.BlockedInterval)
-	}
-	due := q.lastSeal.Add(interval)
+	due := q.lastSeal.Add(q.interval())
 	if !q.sealedOnce || due.Before(q.open.First) {
 		due = q.open.First
 	}
@@ -249,7 +249,7 @@ func (q *walQueue) finish(g *Group, now time.Time) (acked []*Group, err error) {
 		q.unflushed -= head.cost
 		acked = append(acked, head)
 	}
-	if q.limits.BatchInterval == 0 && len(q.sealed) == 0 {
+	if (q.limits.BatchInterval == 0 || q.skipsInterval()) && len(q.sealed) == 0 {
 		q.gather.begin(countItems(acked), countItems([]*Group{q.open}), now.Sub(q.lastSeal), now)
 	}
 	return acked, nil

@@ -5,13 +5,14 @@ import (
 	"strconv"
 
 	"github.com/tidemark-io/tidemark/internal/engine/storeretry"
+	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
 // OrderedFrom is an offset from which all offsets have 19 digits. Keys have no padding, so only the keys of such windows are certain
 // to be in the order of the log.
-const OrderedFrom = 1 << 60
+const OrderedFrom = catalog.OrderedFrom
 
 // ListFrom returns the objects of an epoch from a window on, and may return earlier ones too.
 func ListFrom(ctx context.Context, store objstore.Store, prefix format.WALPrefix, epoch, window int64) ([]objstore.Info, error) {

@@ -3,10 +3,12 @@ package wal
 import (
 	"context"
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/invariant"
+	"github.com/tidemark-io/tidemark/internal/base/journalhint"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/objstore"
 )
@@ -85,7 +87,8 @@ func (l *walLedger) committed(offset int64) (trim int64, moved bool) {
 // of a takeover could miss all of them, and the takeover would put its fence at a window that the writer has already passed. A commit
 // needs no such check, since the catalog refuses it once a takeover has begun.
 func (l *walLedger) skipEmpty(proof time.Time) int64 {
-	for _, o := range l.objects {
+	covered := sort.Search(len(l.objects), func(i int) bool { return l.objects[i].last > l.trim })
+	for _, o := range l.objects[covered:] {
 		if o.lastData > l.trim || o.at.After(proof) {
 			break
 		}
@@ -113,9 +116,12 @@ func (l *walLedger) deletable() []int64 {
 	return windows
 }
 
-// deleted forgets deleted objects.
+// deleted forgets the objects of some windows, which are in order.
 func (l *walLedger) deleted(windows []int64) {
-	l.objects = slices.DeleteFunc(l.objects, func(o walStored) bool { return slices.Contains(windows, o.window) })
+	l.objects = slices.DeleteFunc(l.objects, func(o walStored) bool {
+		_, isDeleted := slices.BinarySearch(windows, o.window)
+		return isDeleted
+	})
 }
 
 // Trimmer keeps a WAL short: it persists the trim offset when no append does, and deletes what is covered. It never
@@ -298,7 +304,7 @@ func (t *Trimmer) emptyFirst(ctx context.Context) bool {
 	w := t.Writer
 	header := format.WALHeader{Start: window, Node: w.prefix.Node, Epoch: w.epoch, Trim: -1}
 	object := format.EncodeWALObject(header, []format.Record{format.Sentinel(), format.WALMark(window)})
-	if err := w.store.Put(ctx, w.key(window), object); err != nil {
+	if err := w.store.Put(journalhint.With(ctx, w.journal), w.key(window), object); err != nil {
 		if t.events.DeleteFailed != nil && ctx.Err() == nil {
 			t.events.DeleteFailed(FailedEvent{err})
 		}

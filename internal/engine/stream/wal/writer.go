@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/bufpool"
+	"github.com/tidemark-io/tidemark/internal/base/journalhint"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -15,7 +16,7 @@ import (
 
 // Writer writes one epoch's WAL: it runs the uploads that a walQueue decides on, and acknowledges in order.
 //
-// It has one goroutine for deadlines and one for each request in flight; close waits for all. An acknowledgement runs in
+// It has one goroutine for deadlines, one for uploads, and one for each further request in flight; close waits for all. An acknowledgement runs in
 // one of them, without the lock, one at a time and in the order of submission.
 type Writer struct {
 	store  objstore.Store
@@ -28,6 +29,9 @@ type Writer struct {
 	cancel context.CancelFunc
 	wake   chan struct{} // signals that the deadline has changed
 	all    sync.WaitGroup
+
+	journal *journalhint.Writer // in the context of the writer's puts
+	uploads chan *Group         // to the goroutine for uploads, if that is idle
 
 	mu struct {
 		sync.Mutex
@@ -49,6 +53,8 @@ type Writer struct {
 type Hooks struct {
 	// Proof returns when the node's epoch was last known to be current.
 	Proof func() time.Time
+	// MayJournal is [journalhint.Writer.MayBegin]. With nil the log never has a journal.
+	MayJournal func() bool
 	// Stored reports an acknowledged group, before any of its records is. It runs under the writer's lock.
 	Stored func(g *Group)
 	// Retried reports a PUT that will be retried.
@@ -73,15 +79,18 @@ func NewWriter(
 ) *Writer {
 	w := &Writer{
 		store: store, prefix: prefix, epoch: epoch, keys: prefix.Epoch(epoch), hooks: hooks, wake: make(chan struct{}, 1),
-		pool: bufpool.New(limits.IdleBytes),
+		pool: bufpool.New(limits.IdleBytes), uploads: make(chan *Group),
 	}
-	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.mu.queue = newWALQueue(limits, start)
+	w.journal = &w.mu.queue.journal
+	w.journal.MayBegin = func() bool { return hooks.MayJournal != nil && hooks.MayJournal() }
+	w.ctx, w.cancel = context.WithCancel(journalhint.With(context.Background(), w.journal))
 	w.mu.retried = map[*Group]retriedPut{}
 	w.mu.hedges = newHedgePolicy(limits)
 	w.mu.hedged = map[int64]chan struct{}{}
 	w.mu.idle = make(chan struct{})
 	w.all.Go(w.keepDeadlines)
+	w.all.Go(w.keepUploading)
 	return w
 }
 
@@ -229,7 +238,23 @@ func (w *Writer) keepDeadlines() {
 
 func (w *Writer) startUploadsLocked() {
 	for _, g := range w.mu.queue.takeUploads() {
-		w.all.Go(func() { w.upload(g) })
+		select {
+		case w.uploads <- g:
+		default:
+			w.all.Go(func() { w.upload(g) })
+		}
+	}
+}
+
+// keepUploading spares most uploads a new goroutine, whose stack would have to grow.
+func (w *Writer) keepUploading() {
+	for {
+		select {
+		case g := <-w.uploads:
+			w.upload(g)
+		case <-w.ctx.Done():
+			return
+		}
 	}
 }
 

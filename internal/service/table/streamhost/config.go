@@ -19,7 +19,7 @@ type StreamConfig struct {
 	StoreInflight int
 
 	WALBatchBytes    int64         // [wal.batch_bytes] of one object of the log; 8 MiB, at most a quarter of CacheWALSize
-	WALBatchInterval time.Duration // [wal.batch_interval] between two of them; 250 ms, 5 ms if its store is local; negative is none
+	WALBatchInterval time.Duration // [wal.batch_interval] between two of them; 250 ms, at most 5 ms in a directory; negative is none
 	WALMaxUnflushed  int64         // [wal.max_unflushed] bytes not acknowledged; 1 GiB, 256 MiB with a memory limit below 4 GiB
 	WALInflight      int           // [wal.inflight] objects of the log in flight, 1 to 64; 50
 	WALReadahead     int64         // [wal.readahead] bytes read ahead of a dead node's log; 100 MiB, or what the memory limit leaves

@@ -72,6 +72,7 @@ func (s StreamConfig) config(limit, share int64, kind storeKind) stream.Config {
 	}
 	if kind == localStore && s.WALBatchInterval == 0 { // an interval that was chosen holds for bulk writers too
 		c.WALMaxLinger = 100 * time.Millisecond
+		c.WALJournalSkipsInterval = s.WALBlockedInterval == 0
 	}
 	if limit > 0 && limit < muchMemory {
 		c.WALMaxUnflushed = 256 * mebibyte

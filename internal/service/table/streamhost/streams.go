@@ -387,6 +387,7 @@ func (s *Host) options(place walPlace) stream.Options {
 		Data:  guardedStore{objstore.Limited(s.store, s.calls, s.calls), s, s.catalog.Save},
 		Leads: s.log.Leads, Adopts: func(id streamcatalog.NodeID) bool { return s.member.Buried(int32(id)) },
 		Events: s.tell().Engine, Config: s.config, SeparateWAL: place.record.IsSeparate(), OrderedWAL: true,
+		MayJournal: func() bool { return s.log.View().Level() >= meta.LevelRelease0120 },
 	}
 }
 

@@ -161,6 +161,8 @@ func (p *process) intercept(op faultfs.Op) faultfs.Fault {
 		_ = p.call(p.life, orders.Request{Operation: "sync", Detail: op.Name, Kinds: []orders.Kind{orders.PowerCut, orders.Kill}}) // a dead disk fails by itself
 	case op.Kind == faultfs.OpLink && isInStore && hasObjectRecords(op.NewName):
 		_ = p.call(p.serving, orders.Request{Operation: "put", Detail: op.NewName, Kinds: []orders.Kind{orders.Delay}}) // likewise
+	case op.Kind == faultfs.OpWriteAt && isInStore && hasObjectRecords(op.Name): // a record of the WAL's journal
+		_ = p.call(p.serving, orders.Request{Operation: "put", Detail: path.Dir(op.Name), Kinds: []orders.Kind{orders.Delay}}) // likewise
 	}
 	return faultfs.Fault{}
 }

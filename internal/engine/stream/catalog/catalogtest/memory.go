@@ -147,6 +147,9 @@ func (m *Memory) RegisterNode(ctx context.Context, r catalog.Registration) (epoc
 func (m *Memory) OpenWAL(ctx context.Context, n catalog.Node, start int64) error {
 	return m.changeBy(ctx, n, func(s *state) error {
 		row := s.nodes[n.ID]
+		if start == catalog.OrderedFrom && row.WALEpoch != n.Epoch && catalog.MayBeginAgain(row.WALStart) {
+			row.WALStart = start
+		}
 		if start < row.WALStart || start%catalog.Window != 0 {
 			return fmt.Errorf("%w: log from %d, recorded is %d", catalog.ErrInvalidArgument, start, row.WALStart)
 		}

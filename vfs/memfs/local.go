@@ -1,0 +1,4 @@
+package memfs
+
+// IsLocal implements [vfs.LocalReporter].
+func (*FS) IsLocal(string) bool { return true }
