@@ -250,9 +250,12 @@ peer_httpbench() {
 	install_debian clickhouse-server
 }
 
-peer_duckdb() {
-	install_python venv-duckdb-oldest requirements/duckdb-oldest.txt
-	install_on_older_python venv-tpcds requirements/tpcds.txt
+peer_duckdb() { install_on_older_python venv-tpcds requirements/tpcds.txt; }
+
+# The image ships this Python, for which some of the other clients have no build yet.
+peer_python() {
+	install_conda python-newest python=3.15 pip
+	PATH=$cache/python-newest/bin:$PATH install_python venv-python-newest requirements/python-newest.txt
 }
 
 # install_conda DIRECTORY PACKAGE=VERSION...
@@ -387,6 +390,7 @@ archive_kafka_classes
 install_java_clients
 install_python venv requirements/main.txt
 install_python venv-lake requirements/lake.txt
+install_python venv-duckdb-oldest requirements/duckdb-oldest.txt
 install_node kafkajs kafka/package.json
 install_node kafkajs-older older/package.json
 install_node http http/package.json

@@ -483,6 +483,13 @@ shards:
           - interop/flights/python_test.go
         except: ["interop/flights:ViewsThrough"]
 
+  - name: tables-newest-python
+    about: the Python package and the SQL workers on Python 3.15, which the image ships
+    needs: [micromamba]
+    peers: [python]
+    steps:
+      - tests: [interop/flights/newestpython_test.go]
+
   - name: tables-model
     about: tables against their model while they are altered, rebuilt and killed
     steps:
@@ -564,7 +571,7 @@ shards:
         nightly: SQL_SEEDS=$TEST_SEED:$((TEST_SEED + 100)) TPCH_SCALE=0.1
 
   - name: sql-functions
-    about: each function, operator and cast in a real PostgreSQL's catalog, on both versions of DuckDB
+    about: each function, operator and cast in a real PostgreSQL's catalog
     steps:
       - tests: ["interop/capture:EachFunctionOf"]
 

@@ -33,12 +33,19 @@ func TestMain(m *testing.M) {
 
 // python returns a command that runs a script. postgres names an installation of setup.sh, or is empty for Debian's.
 func python(postgres, script string, args ...string) *exec.Cmd {
-	c := install.LakePython(script, args...)
+	c := install.OldestDuckDBPython(script, args...)
 	if postgres != "" {
 		postgres = install.Path(postgres)
 	}
 	c.Env = append(c.Environ(), "TIDEMARK="+binary, "POSTGRESQL="+postgres, "PYTHONDONTWRITEBYTECODE=1", "INTEROP_CACHE="+install.Path(),
 		"PYTHONPATH="+filepath.Join(install.Root(), "python", "src"))
+	return c
+}
+
+// withNewestDuckDB is [python] for a script that reads no Iceberg.
+func withNewestDuckDB(script string) *exec.Cmd {
+	c := install.Python(script)
+	c.Env = python("", script).Env
 	return c
 }
 
@@ -61,35 +68,17 @@ func TestThePostgreSQLListenerSendsWhatARealPostgreSQLSends(t *testing.T) {
 
 func TestInsertAndCopyStoreWhatARealPostgreSQLStores(t *testing.T) {
 	t.Parallel()
-	c := install.Python("postgres/writes.py") // which has SQLAlchemy and psycopg2
-	c.Env = python("", "").Env
-	run(t, c)
+	run(t, withNewestDuckDB("postgres/writes.py")) // whose environment has SQLAlchemy and psycopg2
 }
 
 func TestUpdateDeleteAndMergeChangeWhatARealPostgreSQLChanges(t *testing.T) {
 	t.Parallel()
-	older := python("", "postgres/changes.py")
-	newer := install.Python("postgres/changes.py")
-	newer.Env = older.Env
-	for name, c := range map[string]*exec.Cmd{"DuckDB 1": older, "DuckDB 2": newer} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			run(t, c)
-		})
-	}
+	run(t, withNewestDuckDB("postgres/changes.py"))
 }
 
 func TestDeclaredTypesAndRulesHoldAsInARealPostgreSQLOrAreRefused(t *testing.T) {
 	t.Parallel()
-	older := python("", "postgres/declared.py")
-	newer := install.Python("postgres/declared.py")
-	newer.Env = older.Env
-	for name, c := range map[string]*exec.Cmd{"DuckDB 1": older, "DuckDB 2": newer} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			run(t, c)
-		})
-	}
+	run(t, withNewestDuckDB("postgres/declared.py"))
 }
 
 func TestViewsLakesAndChangelogsFollowChangesAsInARealPostgreSQL(t *testing.T) {
@@ -104,15 +93,7 @@ func TestSQLOfPostgreSQLsClientsMeansWhatItDoesInARealPostgreSQL(t *testing.T) {
 
 func TestEachFunctionOfARealPostgreSQLHasItsValueOrIsRefused(t *testing.T) {
 	t.Parallel()
-	older := python("", "postgres/functions.py")
-	newer := install.Python("postgres/functions.py")
-	newer.Env = older.Env
-	for name, c := range map[string]*exec.Cmd{"DuckDB 1": older, "DuckDB 2": newer} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			t.Log(run(t, c))
-		})
-	}
+	t.Log(run(t, withNewestDuckDB("postgres/functions.py")))
 }
 
 func TestGeneratedQueriesAnswerAsARealPostgreSQLDoesOrAreRefused(t *testing.T) {
@@ -122,7 +103,7 @@ func TestGeneratedQueriesAnswerAsARealPostgreSQLDoesOrAreRefused(t *testing.T) {
 
 func TestQueriesThatAreCutIntoViewsAndTablesAnswerAsARealPostgreSQLDoesOrWarn(t *testing.T) {
 	t.Parallel()
-	run(t, python("", "postgres/split.py"))
+	run(t, withNewestDuckDB("postgres/split.py"))
 }
 
 func TestSQLSeesWholeTransactionsOfTheSource(t *testing.T) {

@@ -10,12 +10,8 @@ import (
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
-func TestPlainViewsOnBothVersionsOfDuckDB(t *testing.T) {
-	for _, environment := range []string{"venv", "venv-lake"} {
-		t.Run(environment, func(t *testing.T) {
-			newWorkspace(t, sqlPython(environment)...).run(install.Python("sql/test_plain_views.py"))
-		})
-	}
+func TestPlainViewsOnEveryInterface(t *testing.T) {
+	newWorkspace(t).run(install.Python("sql/test_plain_views.py"))
 }
 
 func TestPlainViewsHaveTheRightsOfTheirReaders(t *testing.T) {

@@ -25,22 +25,33 @@ var viewTests = []string{"test_view_plans.py", "test_views.py"}
 func TestThePythonPackageFromItsWheel(t *testing.T) {
 	files, err := fs.Glob(pythonTests(), "test*.py")
 	require.NoError(t, err)
-	runPythonTests(t, slices.DeleteFunc(files, func(file string) bool { return slices.Contains(viewTests, file) })...)
+	runPythonTests(t, "venv", slices.DeleteFunc(files, func(file string) bool { return slices.Contains(viewTests, file) })...)
 }
 
 func TestViewsThroughThePythonPackage(t *testing.T) {
 	for _, file := range viewTests {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
-			runPythonTests(t, file)
+			runPythonTests(t, "venv", file)
 		})
 	}
 }
 
+func TestDBSQLRefusesAnOlderDuckDB(t *testing.T) {
+	const script = `import tidemark
+try:
+    tidemark.connect().sql("select 1")
+except ImportError as error:
+    print(error)`
+	out := newWorkspace(t).run(exec.Command(install.Path("venv-lake", "bin", "python"), "-c", script))
+	require.Contains(t, string(out), "db.sql() needs DuckDB 2 or later, but found 1.5")
+}
+
 func pythonTests() fs.FS { return os.DirFS(filepath.Join(install.Root(), "python", "tests")) }
 
-func runPythonTests(t *testing.T, files ...string) {
-	w := newWorkspace(t)
+// runPythonTests takes the Python environment of the package and of the server's workers.
+func runPythonTests(t *testing.T, environment string, files ...string) {
+	w := newWorkspace(t, sqlPython(environment)...)
 	var restarting sync.Mutex
 	// The answer comes between the kill and the start, so that the package meets a server that is down.
 	restarts := httptest.NewServer(http.HandlerFunc(func(answer http.ResponseWriter, _ *http.Request) {
@@ -52,7 +63,7 @@ func runPythonTests(t *testing.T, files ...string) {
 	}))
 	defer restarts.Close()
 	require.NoError(t, os.CopyFS(w.dir, pythonTests()))
-	unittest := []string{"RESTART_URL=" + restarts.URL, install.Path("venv", "bin", "python"), "-m", "unittest"}
+	unittest := []string{"RESTART_URL=" + restarts.URL, install.Path(environment, "bin", "python"), "-m", "unittest"}
 	w.run(exec.Command("env", append(unittest, files...)...))
 }
 

@@ -19,23 +19,19 @@ func TestSQLWorkersAnswerLikeThePackageWithinTheirSandbox(t *testing.T) {
 
 func TestSQLWorkersKeepSmallTablesOnlyWhileTheyAreCurrentAndReadable(t *testing.T) {
 	const password = "alice-secret"
-	for environment, python := range map[string]func(string, ...string) *exec.Cmd{"venv": install.Python, "venv-lake": install.LakePython} {
-		t.Run(environment, func(t *testing.T) {
-			postgres, err := server.FreeAddr()
-			require.NoError(t, err)
-			flags := append(sqlPython(environment), "--postgres-listen", "SASL_SSL://"+postgres, "--sql-memory", "256MiB")
-			s, err := server.StartSecuredTidemark(t.Context(), binary, t.TempDir(), flags...)
-			require.NoError(t, err)
-			t.Cleanup(func() { require.NoError(t, s.Kill()) })
-			w := workspace{s.Server, t, t.TempDir(), nil}
-			for _, words := range []string{"user create alice", "acl allow alice read --table open_*", "acl allow alice read --table shop.*"} {
-				command := exec.Command(binary, strings.Fields(words)...)
-				command.Stdin = strings.NewReader(password + "\n")
-				w.run(command)
-			}
-			w.run(python("sql/test_sql_kept.py", strconv.Itoa(s.PID()), postgres, s.Flight, s.CA.File, s.CA.Issue("admin", authtest.Year).File, password))
-		})
+	postgres, err := server.FreeAddr()
+	require.NoError(t, err)
+	flags := append(sqlPython("venv"), "--postgres-listen", "SASL_SSL://"+postgres, "--sql-memory", "256MiB")
+	s, err := server.StartSecuredTidemark(t.Context(), binary, t.TempDir(), flags...)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, s.Kill()) })
+	w := workspace{s.Server, t, t.TempDir(), nil}
+	for _, words := range []string{"user create alice", "acl allow alice read --table open_*", "acl allow alice read --table shop.*"} {
+		command := exec.Command(binary, strings.Fields(words)...)
+		command.Stdin = strings.NewReader(password + "\n")
+		w.run(command)
 	}
+	w.run(install.Python("sql/test_sql_kept.py", strconv.Itoa(s.PID()), postgres, s.Flight, s.CA.File, s.CA.Issue("admin", authtest.Year).File, password))
 }
 
 // BenchmarkWarmSQLCommand times the whole command: with a worker, and with the server alone as the limit.

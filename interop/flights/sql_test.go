@@ -16,6 +16,7 @@ func sqlPython(environment string) []string {
 func TestWithoutWorkersSimpleStatementsRunAndOthersSayWhatToDo(t *testing.T) {
 	for advice, flags := range map[string][]string{
 		"/absent/python -m pip install": {"--sql-python", "/absent/python"},
+		"version 2 or later is needed":  sqlPython("venv-lake"),
 		"start it with --sql":           {"--sql=false"},
 		"is off on this server":         {"--console-hosts", "tidemark.example.com"},
 	} {

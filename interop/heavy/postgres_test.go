@@ -56,15 +56,6 @@ func TestPostgreSQLsHeavierClientsQueryAndFindTheTables(t *testing.T) {
 	})
 }
 
-func TestTheORMsOfNodeFindTheTablesWithDuckDB1(t *testing.T) {
-	_, env := startWithPostgres(t, install.Path("venv-lake", "bin", "python"))
-	for _, command := range []*exec.Cmd{install.Python("postgres/tables.py"), exec.Command("node", install.Peer("postgres/orms.js"))} {
-		command.Env = env
-		out, err := command.CombinedOutput()
-		require.NoError(t, err, "%s", out)
-	}
-}
-
 // BENCH_ROWS chooses another number of flights.
 func BenchmarkPostgresListener(b *testing.B) {
 	for b.Loop() {

@@ -94,7 +94,7 @@ func measureLoads(b *testing.B, s *server.Server) {
 func BenchmarkSortedLake(b *testing.B) {
 	s := startTidemark(b)
 	var out bytes.Buffer
-	c := install.LakePython("bench/lake_sorted.py", strconv.Itoa(s.PID()))
+	c := install.OldestDuckDBPython("bench/lake_sorted.py", strconv.Itoa(s.PID()))
 	c.Dir, c.Stdout = b.TempDir(), &out
 	c.Env = append(os.Environ(), "TIDEMARK_FLIGHT="+s.FlightAddr(), "LAKE_CATALOG=http://"+s.HTTPAddr()+"/iceberg")
 	require.NoError(b, driver.RunPython(b.Context(), install, binary, c))

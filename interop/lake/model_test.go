@@ -24,7 +24,7 @@ func TestReadersGetOnlyAnswersOfTheModelWhileTablesChange(t *testing.T) {
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			args := append([]string{fmt.Sprint(seed), tableOptions()}, strings.Fields(tables)...)
-			c := install.LakePython(filepath.Join("tablemodel", "main.py"), args...)
+			c := install.OldestDuckDBPython(filepath.Join("tablemodel", "main.py"), args...)
 			path := filepath.Join(install.Root(), "python", "src")
 			c.Env = append(os.Environ(), "TIDEMARK="+binary, "PYTHONPATH="+path, "PYTHONDONTWRITEBYTECODE=1")
 			out, err := c.CombinedOutput()

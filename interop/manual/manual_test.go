@@ -51,7 +51,7 @@ var pages = map[string]string{
 	"tables/flight.md":                  "venv",
 	"tables/go.md":                      "venv",
 	"tables/http.md":                    "venv",
-	"tables/iceberg.md":                 "venv-lake",
+	"tables/iceberg.md":                 "venv-duckdb-oldest",
 	"tables/ingest-errors.md":           "venv",
 	"tables/ingest.md":                  "venv",
 	"tables/sql-tables.md":              "venv",

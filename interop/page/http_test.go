@@ -68,24 +68,11 @@ func (r consoleRig) sendWithPythonSDK(s *server.Server, token string) {
 	r.output(python)
 }
 
-// telemetryQueries returns those of the manual, and the statement that it puts before them for DuckDB 1.
-func (r consoleRig) telemetryQueries() (setting string, queries []string) {
+// telemetryQueries returns those of the manual.
+func (r consoleRig) telemetryQueries() []string {
 	page, err := os.ReadFile(filepath.Join(r.install.Root(), "docs", "tables", "http.md"))
 	require.NoError(r, err)
-	statements := strings.Split(string(regexp.MustCompile("(?s)```sql\n(.*?)```").FindSubmatch(page)[1]), ";")
-	return statements[0] + ";", statements[1:]
-}
-
-func TestTheManualsQueriesOfTelemetryRunWithDuckDB1(t *testing.T) {
-	t.Parallel()
-	r := newConsoleRig(t)
-	s := r.start("--sql-python", r.install.Path("venv-lake", "bin", "python"), "--sql-workers", "1")
-	r.awaitRoutes(s)
-	r.sendWithPythonSDK(s, r.token(s, "writer", "--write", "otel_logs,otel_traces,otel_metrics"))
-	setting, queries := r.telemetryQueries()
-	r.awaitRows(s, setting+queries[0], `{"minute":"2026-01-31T08:00:00Z","ServiceName":"py","errors":1}`)
-	r.awaitRows(s, setting+"select SpanName, ms from ("+queries[1]+")", `{"SpanName":"GET","ms":5.0}`)
-	r.awaitRows(s, setting+queries[2], `{"route":"/py","calls":1,"p99_ms":5.0}`)
+	return strings.Split(string(regexp.MustCompile("(?s)```sql\n(.*?)```").FindSubmatch(page)[1]), ";")
 }
 
 func TestRealSendersFillTables(t *testing.T) {
@@ -114,9 +101,9 @@ func TestRealSendersFillTables(t *testing.T) {
 	r.awaitRows(s, "select MetricType, IntValue, Sum from otel_metrics",
 		`{"MetricType":"Sum","IntValue":9007199254740993,"Sum":null}`, `{"MetricType":"Histogram","IntValue":null,"Sum":7.5}`)
 
-	setting, queries := r.telemetryQueries()
+	queries := r.telemetryQueries()
 	r.awaitRows(s, queries[0], `{"minute":"2026-01-31T08:00:00Z","ServiceName":"js","errors":1}`, `{"minute":"2026-01-31T08:00:00Z","ServiceName":"py","errors":1}`)
-	r.awaitRows(s, setting+"select SpanName, ms from ("+queries[1]+")", `{"SpanName":"GET","ms":5.0}`)
+	r.awaitRows(s, "select SpanName, ms from ("+queries[1]+")", `{"SpanName":"GET","ms":5.0}`)
 	r.awaitRows(s, queries[2], `{"route":"/py","calls":1,"p99_ms":5.0}`, `{"route":"/js","calls":1,"p99_ms":2.0}`)
 	for _, write := range []string{"insert into visits (page) values ('sql')", `{"q": "insert into visits (page) values (?)", "params": ["sql"]}`} {
 		for _, token := range []string{"", tokens["reader"]} {

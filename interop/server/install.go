@@ -110,9 +110,14 @@ func (in Install) OlderPython(script string, args ...string) *exec.Cmd {
 	return in.PythonIn("venv-older", script, args...)
 }
 
-// LakePython is [Install.Python] with the engines that read Iceberg.
+// LakePython is [Install.Python] with the engines that read Iceberg. Its DuckDB is too old for db.sql and for workers.
 func (in Install) LakePython(script string, args ...string) *exec.Cmd {
 	return in.PythonIn("venv-lake", script, args...)
+}
+
+// OldestDuckDBPython is [Install.Python] with the oldest DuckDB that the package accepts, its extension for Iceberg, and PyIceberg.
+func (in Install) OldestDuckDBPython(script string, args ...string) *exec.Cmd {
+	return in.PythonIn("venv-duckdb-oldest", script, args...)
 }
 
 // SparkPython is [Install.Python] with Spark, which `setup.sh peers spark` installs.

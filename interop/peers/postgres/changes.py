@@ -12,7 +12,6 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-import duckdb
 import psycopg
 import pyarrow as pa
 import tidemark
@@ -296,8 +295,7 @@ class Changes(TwoServers):
             "insert into t (id) values (20, 1) on conflict do nothing": "42601",
         }.items():
             self.assertEqual(self.both(statement), code)
-        if not duckdb.__version__.startswith("1."):  # in whose queries a division by zero is null
-            self.assertEqual(self.both("update t set n = 1 / (id - 5)"), "22012")
+        self.assertEqual(self.both("update t set n = 1 / (id - 5)"), "22012")
         self.both("select * from t")
 
     def test_a_write_inside_with_is_refused(self) -> None:

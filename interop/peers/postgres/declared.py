@@ -160,7 +160,7 @@ class Declared(unittest.TestCase):
             "select sum(1) from generate_series(timestamp '2026-01-01', timestamp '2026-01-03', interval '1 day')",
         )
         numbered = "select sum(n) / 2, sum(i) / 2 from generate_series(1, 2) with ordinality g(n, i)"
-        self.assertIn(outcome(self.ours, numbered), (outcome(self.theirs, numbered), NOT_SUPPORTED))  # the latter with DuckDB 1
+        self.assertEqual(outcome(self.ours, numbered), outcome(self.theirs, numbered))
         for kind in "table", "view", "materialized view":
             name = kind.replace(" ", "_")
             self.same(f"create {kind} {name}_series as select n from spans, generate_series(1, a) g(n)", f"select sum(n) / 2 from {name}_series")

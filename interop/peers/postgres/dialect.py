@@ -1,4 +1,4 @@
-"""Sends the same SQL to a real PostgreSQL and to the PostgreSQL listener, with each version of DuckDB that workers accept.
+"""Sends the same SQL to a real PostgreSQL and to the PostgreSQL listener, with the oldest and the newest DuckDB that workers accept.
 
 With UPDATE=1 it writes the results into the manual's list of differences, to which you may add a row with only its SQL.
 """
@@ -204,10 +204,6 @@ max(n) from (select ntile(x) over (order by x desc) as n from (values (2), (1)) 
 "A" from (select 1 as a, 2 as "A") t
 pg_typeof(sum(1))
 """.strip().splitlines()
-REFUSED_BY_DUCKDB_1 = [
-    "select id from t where (id, n) not in (select 9, null::int)",
-    "select count(*)::numeric from (select 1 as id) a natural left join ((select 2 as id) b join (select 3 as x) c on true)",
-]
 
 
 def rows(db: psycopg.Connection[Any], query: str, *values: Any) -> list[Any]:
@@ -244,7 +240,7 @@ def fill(db: psycopg.Connection[Any]) -> None:
 
 
 class Dialect(unittest.TestCase):
-    """The server of DuckDB 1 begins its sessions with postgres_semantics off."""
+    """The server with the oldest DuckDB begins its sessions with postgres_semantics off."""
 
     theirs: ClassVar[psycopg.Connection[Any]]
     servers: ClassVar[dict[str, tuple[Tidemark, int]]]
@@ -255,7 +251,7 @@ class Dialect(unittest.TestCase):
         fill(cls.theirs)
         cls.servers = {}
         newer = os.path.join(os.environ["INTEROP_CACHE"], "venv", "bin", "python")
-        for version, flags in {"1": [sys.executable, "--postgres-semantics=false"], "2": [newer]}.items():
+        for version, flags in {"oldest": [sys.executable, "--postgres-semantics=false"], "newest": [newer]}.items():
             port = hold_port(shared)
             server = Tidemark(shared, "--postgres-listen", f"127.0.0.1:{port}", "--sql-python", *flags)
             server.db.write("t", ROWS, primary_key="id", buckets=1)
@@ -305,7 +301,7 @@ class Dialect(unittest.TestCase):
             self.assertIn("PIVOT without IN", self.notices[-1])
 
     def test_a_session_overrides_the_servers_setting(self) -> None:
-        for version, initial, other, quotients in ("2", "on", "off", (3, 3.5)), ("1", "off", "on", (3.5, 3)):
+        for version, initial, other, quotients in ("newest", "on", "off", (3, 3.5)), ("oldest", "off", "on", (3.5, 3)):
             ours = connect(self.servers[version][1])
             self.assertEqual(rows(ours, "show postgres_semantics"), [(initial,)])
             before = rows(ours, "select 7 / 2")
@@ -314,7 +310,7 @@ class Dialect(unittest.TestCase):
 
     def test_what_cannot_have_postgresqls_value_is_refused(self) -> None:
         for version, ours in self.sessions("off").items():
-            for query in REFUSED + REFUSED_BY_DUCKDB_1 * (version == "1"):
+            for query in REFUSED:
                 with self.subTest(query, duckdb=version):
                     rows(self.theirs, query)
                     self.assertRaises((errors.FeatureNotSupported, errors.InvalidParameterValue), rows, ours, query)
@@ -371,8 +367,8 @@ class Dialect(unittest.TestCase):
 
     def test_a_session_takes_the_variables_that_errors_advise(self) -> None:
         instant = pa.array([1500], pa.timestamp("ns", "UTC"))
-        self.servers["1"][0].db.write("precise", pa.table({"t": instant}), buckets=1)
-        ours = self.sessions("off")["1"]
+        self.servers["oldest"][0].db.write("precise", pa.table({"t": instant}), buckets=1)
+        ours = self.sessions("off")["oldest"]
         query = "select epoch_us(t) from precise"
         self.assertRaisesRegex(errors.Error, "SET VARIABLE cut_nanoseconds = true;", rows, ours, query)
         ours.execute("SET VARIABLE cut_nanoseconds = true; SET VARIABLE whole_transactions = false;")
@@ -393,7 +389,7 @@ class Dialect(unittest.TestCase):
                 db.write(name, pa.table({"id": [1], "day": [BEGAN.date()]}), primary_key="id", buckets=1)
             ours.execute("set search_path = absent, first")
             ours.execute("insert into placed values ($1, $2)", ["2", "2026-01-01"])
-            ours.execute("delete from placed where id = $1", ["1"])
+            ours.execute("delete from placed where id = $1", ["oldest"])
             ours.execute("create table made as select id from placed")
             self.assertEqual(rows(ours, 'select a.id, b.id from first.made a, "default".placed b'), [(2, 1)])
 
@@ -468,11 +464,10 @@ class Dialect(unittest.TestCase):
             self.assertEqual(*results)
 
     def test_duckdbs_own_arrows_and_paths_still_work(self) -> None:
-        for version, ours in self.sessions("off").items():
+        for ours in self.sessions("off").values():
             self.assertEqual(rows(ours, "select doc ->> '$.a.b[1]', doc ->> '/a/b/1', [0.0] <-> [2.0] from t where id = 1"), [("x", "x", 2)])
-            if version == "1":
-                query = "select list_transform([doc], (x, i) -> (x ->> 'on') || i), [1].apply(x -> x + 1) from t where id = 1"
-                self.assertEqual(rows(ours, query), [(["true1"], [2])])
+            query = "select list_transform([doc], (x, i) -> (x ->> 'on') || i), [1].apply(x -> x + 1) from t where id = 1"
+            self.assertEqual(rows(ours, query), [(["true1"], [2])])
 
     def test_the_top_rows_of_a_lake_have_the_notice_only_beside_a_null(self) -> None:
         for version, ours in self.sessions("off").items():
@@ -519,7 +514,7 @@ class Dialect(unittest.TestCase):
             with db.cursor().copy(f"copy (select n, name from t order by id) to stdout ({options})".encode()) as copy:
                 return b"".join(copy)
 
-        self.assertEqual(copied(self.sessions("off")["2"]), copied(self.theirs))
+        self.assertEqual(copied(self.sessions("off")["newest"]), copied(self.theirs))
 
     def test_a_comparison_fails_if_a_floats_last_digits_would_decide_it(self) -> None:
         for ours in self.sessions("on").values():
@@ -530,23 +525,22 @@ class Dialect(unittest.TestCase):
             self.assertRaisesRegex(errors.DataError, "takes no NaN", rows, ours, "select var_pop(x) from (values ('NaN'::float8)) t(x)")
 
     def test_what_would_differ_is_refused_with_another_spelling(self) -> None:
-        ours = self.sessions("on")["2"]
+        ours = self.sessions("on")["newest"]
         for expression in DIFFERENT:
             with self.subTest(expression):
                 rows(self.theirs, f"select {expression}")
                 self.assertRaisesRegex(errors.FeatureNotSupported, "[;,] .*SET postgres_semantics = off", rows, ours, f"select {expression}")
 
     def test_the_manual_lists_the_other_differences(self) -> None:
-        sessions = self.sessions("on")
+        session = self.sessions("on")["newest"]
 
         def row(match: re.Match[str]) -> str:
             expression = match[1].replace(r"\|", "|")
             self.notices.clear()
-            theirs, older, newer = (printed(db, expression) for db in (self.theirs, sessions["1"], sessions["2"]))
+            theirs, ours = (printed(db, expression) for db in (self.theirs, session))
             with self.subTest(expression):
-                self.assertTrue({older, newer} - {theirs, "error"}, "it does not differ")
+                self.assertNotIn(ours, (theirs, "error"), "it does not differ")
                 self.assertEqual(self.notices, [])
-            ours = newer if older == newer else f"{newer}; with DuckDB 1.5, {older}"
             return f"| `{match[1]}` | {theirs} | {ours} |"
 
         page = MANUAL.read_text()

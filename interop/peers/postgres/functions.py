@@ -37,6 +37,7 @@ from psycopg.types.string import TextLoader
 from tidemark._client.connection import Description
 from tidemark._client.errors import Error
 from tidemark._client.quoting import quote_text
+from tidemark._engine.syntax.statement import Statement
 from tidemark._server.postgres.catalog import Catalog
 from tidemark._server.postgres.constants import constant
 from tidemark._server.postgres.objects import Objects
@@ -44,7 +45,6 @@ from tidemark._server.postgres.parameters import Parameters
 from tidemark._server.postgres.rewrite import rewrite
 from tidemark._server.postgres.session import Session
 from tidemark._server.postgres.tokens import respelled
-from tidemark._engine.syntax.statement import Statement
 
 MANUAL = Path(__file__).parents[3] / "docs" / "reference" / "postgres-differences.md"
 SEED = os.environ.get("TEST_SEED") or "1"
@@ -239,7 +239,7 @@ class Systems:
             result = self.ours.sql(query.replace("'@where'", _among(parts))).to_arrow_table()
         except (duckdb.BinderException, duckdb.CatalogException, duckdb.ParserException):
             return {}
-        except (duckdb.InternalException, duckdb.FatalException):  # DuckDB 1 has one for date_part, and then refuses everything
+        except (duckdb.InternalException, duckdb.FatalException):  # after which DuckDB refuses everything
             self.restart()
             return {}
         except (duckdb.Error, OSError, pa.ArrowException):

@@ -187,12 +187,12 @@ class Generated(unittest.TestCase):
         for name, query in VIEWS.items():
             source.sql(f"create view {name} as {query.replace('@', '')}")
         cls.servers = {}
-        for version, python in {"1": sys.executable, "2": os.path.join(os.environ["INTEROP_CACHE"], "venv", "bin", "python")}.items():
+        for version, python in {"oldest": sys.executable, "newest": os.path.join(os.environ["INTEROP_CACHE"], "venv", "bin", "python")}.items():
             port = hold_port(shared)
             server = Tidemark(shared, "--postgres-listen", f"127.0.0.1:{port}", "--sql-python", python)
-            server.run("capture", "create", f"shop{version}", "--from", source.url("postgres"), "--tables", "public.*", "--wait")
+            server.run("capture", "create", f"shop_{version}", "--from", source.url("postgres"), "--tables", "public.*", "--wait")
             for name, query in VIEWS.items():
-                server.db.views.create(f"shop{version}.{name}", query.replace("@", f"shop{version}."))
+                server.db.views.create(f"shop_{version}.{name}", query.replace("@", f"shop_{version}."))
             cls.servers[version] = server, port
 
     def outcomes(self, name: str, semantics: str, queries: list[str]) -> dict[str, list[str]]:
@@ -200,7 +200,7 @@ class Generated(unittest.TestCase):
         found: dict[str, list[str]] = {EQUAL: [], NEEDLESS: [], WARNED: [], REFUSED: [], ERROR: []}
         notices: list[Any] = []
         for version, (_, port) in self.servers.items():
-            ours = connect(port, f"-c postgres_semantics={semantics} -c search_path=shop{version}")
+            ours = connect(port, f"-c postgres_semantics={semantics} -c search_path=shop_{version}")
             ours.add_notice_handler(notices.append)
             for query in queries:
                 wanted = rows(self.theirs, query)
@@ -303,7 +303,7 @@ class Generated(unittest.TestCase):
             query = f"select id from @words where id between {first} and {first + 2} order by {keys[first // 3 % len(keys)]}, id"
             with warnings.catch_warnings(record=True) as caught:
                 warnings.simplefilter("always")
-                got = self.servers["1"][0].db.sql(query.replace("@", "shop1.")).fetchall()
+                got = self.servers["oldest"][0].db.sql(query.replace("@", "shop_oldest.")).fetchall()
             if not caught:
                 silent += 1
                 self.assertEqual(got, rows(self.theirs, query.replace("@", "")), query)
@@ -334,13 +334,13 @@ class Generated(unittest.TestCase):
         self.assertEqual(found[ERROR] + found[REFUSED], [])
 
     def test_python_filters_and_new_views_warn_of_a_captured_type_too(self) -> None:
-        server = self.servers["1"][0]
-        self.assertIn("has the type enum", server.run("read", "shop1.orders", "--where", "urgency > 'low' and id = 1"))
-        self.assertIn("has the type enum", server.run("view", "create", "top", "select max(urgency) from shop1.orders", "--dry-run"))
+        server = self.servers["oldest"][0]
+        self.assertIn("has the type enum", server.run("read", "shop_oldest.orders", "--where", "urgency > 'low' and id = 1"))
+        self.assertIn("has the type enum", server.run("view", "create", "top", "select max(urgency) from shop_oldest.orders", "--dry-run"))
         for country, count in ("NO", 0), ("N", 1):
             with warnings.catch_warnings(record=True) as caught:
                 warnings.simplefilter("always")
-                server.db.sql("select name from shop1.customers where country = ?", [country]).fetchall()
+                server.db.sql("select name from shop_oldest.customers where country = ?", [country]).fetchall()
             self.assertEqual(len(caught), count)
 
 

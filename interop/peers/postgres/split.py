@@ -100,16 +100,10 @@ def are_equal(one: Any, other: Any) -> bool:
 
 
 class Split(unittest.TestCase):
-    def test_with_duckdb_1(self) -> None:
-        self.compare(sys.executable, SEED)
-
-    def test_with_duckdb_2(self) -> None:
-        self.compare(os.path.join(os.environ["INTEROP_CACHE"], "venv", "bin", "python"), SEED + 1)
-
-    def compare(self, python: str, seed: int) -> None:
-        r = random.Random(seed)
+    def test_generated_chains(self) -> None:
+        r = random.Random(SEED)
         self.port = hold_port(shared)
-        self.server = Tidemark(shared, "--postgres-listen", f"127.0.0.1:{self.port}", "--sql-python", python)
+        self.server = Tidemark(shared, "--postgres-listen", f"127.0.0.1:{self.port}", "--sql-python", sys.executable)
         self.theirs = connect(Postgres(shared).port)
         self.notices: list[str] = []
         self.author = self.connect(READERS[0])

@@ -24,7 +24,7 @@ from typing import Any
 import duckdb
 import pyarrow as pa
 import tidemark
-from peers.sql.tables import COMMON, IS_DUCKDB_1, RARE, write_tables
+from peers.sql.tables import COMMON, RARE, write_tables
 
 POOLS = COMMON | RARE
 REFUSAL = "DuckDB would"
@@ -97,8 +97,6 @@ class Generator:
         elif is_finite and kind.startswith(("TIMESTAMP", "DATE")):
             local = text.removesuffix("+00") + (" 00:00:00" if kind == "DATE" else "")
             finer = local + ("" if "." in local else ".") + self.r.choice(["5", "0004", "000", "0000001"])
-            if IS_DUCKDB_1 and column == "zoned_ns":
-                finer = local
             exact += [f"date '{local[:10]}'", quoted(local[:10]), f"date '{local[:10]}' + interval '1 day 2 hours'"]
             times = [local, local, finer, local + "Z", local + "+02:00"]
             beside = [f"{keyword} '{time}'" for keyword in ("", "timestamp", "timestamptz") for time in times]

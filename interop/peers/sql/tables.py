@@ -16,7 +16,6 @@ from pyarrow import flight
 ROWS = 150
 SECOND = 1_790_000_000
 PER_SECOND = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
-IS_DUCKDB_1 = duckdb.__version__.startswith("1.")
 
 
 def instants(unit: str, zone: str | None = None, step: int = 1) -> pa.Array:
@@ -64,7 +63,7 @@ COMMON = {
 }
 # Those of the columns that make DuckDB read a table over Flight. They have no nanoseconds that it would drop.
 RARE = {
-    "zoned_ns": instants("ns", "UTC", 1000 if IS_DUCKDB_1 else 1),
+    "zoned_ns": instants("ns", "UTC", 1),
     "took_ns": pa.array([-1000, 0, 1000, 5400 * 10**9], pa.duration("ns")),
     "clock_s": pa.array([0, 1, 86399], pa.time32("s")),
     "clock_ns": pa.array([0, 1, 1001, 36 * 10**12], pa.time64("ns")),

@@ -68,8 +68,6 @@ class Case(unittest.TestCase):
 
 
 class ComparingCase(Case):
-    """DuckDB 1 turns -0.0 into 0.0 in some sorts, so those count as equal."""
-
     def by_postgres(self, query: str, values: tuple[Any, ...]) -> Any:
         self.notices.clear()
         result = self.session.execute(query.replace("?", "%s").encode(), values or None).pgresult
@@ -77,14 +75,14 @@ class ComparingCase(Case):
         fields = range(result.nfields)
         cells = [result.get_value(row, at) for row in range(result.ntuples) for at in fields]
         columns = [(result.fname(at), result.ftype(at), result.fmod(at)) for at in fields]
-        return columns, [b"0" if cell == b"-0" else cell for cell in cells], set(self.notices)
+        return columns, cells, set(self.notices)
 
     def by_flight(self, query: str, values: tuple[Any, ...]) -> Any:
         with self.flight.cursor() as cursor:
             cursor.execute(query, values or None)
             table = cursor.fetch_arrow_table()
         texts = [column.combine_chunks().to_string(window=1000) for column in table.columns]
-        return table.schema.to_string(), [re.sub(r"-0(?![.\d])", "0", text) for text in texts]
+        return table.schema.to_string(), texts
 
     def compare(self, ask: Callable[[str, tuple[Any, ...]], Any], query: str, values: tuple[Any, ...] = ()) -> bool:
         """Reports whether the server answered. It does not parse SELECT ALL, which therefore goes to a worker."""
@@ -92,7 +90,7 @@ class ComparingCase(Case):
         try:
             answer = ask(query, values)
         except (psycopg.Error, adbc.Error) as error:
-            self.assertRegex(str(error), "DuckDB 1 keeps only the microseconds|has the type jsonb", query)
+            self.assertRegex(str(error), "has the type jsonb", query)
             return False
         to_prepare = 1 if values and ask == self.by_flight else 0
         if metric("requests_total|cache_hits_total") > before + to_prepare:

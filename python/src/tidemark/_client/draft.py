@@ -60,7 +60,7 @@ def _check_values(connection: Connection, table: Description, reader: pa.RecordB
     for rows in gather(reader, _HELD_BYTES):
         doubtful = pa.schema(field for field in fields if _may_not_fit(rows[field.name], field))
         if doubtful.names:
-            with suppress(PermissionDeniedError):  # the write says so itself; release 0.10.0 also asks for the right Create here
+            with suppress(PermissionDeniedError):  # the write says so itself
                 _check(connection, table.name, doubtful, {}, rows.select(doubtful.names))
 
 

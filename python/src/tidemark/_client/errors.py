@@ -97,21 +97,18 @@ _BY_CLASS: list[tuple[type[Exception], type[Error]]] = [
     (pa.ArrowKeyError, NotFoundError),
     (pa.ArrowInvalid, InvalidError),
 ]
-_REASONS = re.compile(r"\. Detail: (?:\[reason \w+\])+$")
-# A server of release 0.10.0 sends no codes, but these words.
-_SENTENCES = {"too_large": r"^batch is too large", "no_sql": r"views need", "view_stopped": r" is stopped: | is paused$"}
+# The server's codes follow its message. pyarrow may add gRPC's context after them.
+_REASONS = re.compile(r"\. Detail: ((?:\[reason \w+\])+)(?=$|\. (?:gRPC client debug context|Client context): )")
 _PREFIX = re.compile(r"^.{0,40}?(?:Flight|gRPC) returned ([a-z -]+?)(?: error)?,? (?:with|and) message: ")
 _SUFFIX = re.compile(r"\. (?:gRPC client debug context|Client context|Detail): .*", re.DOTALL)
 # gRPC's words for a connection that has broken during a call.
 _BROKEN = re.compile(r"Socket closed|ping timeout|keepalive (watchdog )?timeout|recvmsg:|sendmsg:|Stream removed", re.IGNORECASE)
 
 
-def _reasons(text: str, message: str) -> list[str]:
-    """Returns the codes that the server has given a refusal, from pyarrow's text and the server's message within it."""
+def _reasons(text: str) -> list[str]:
+    """Returns the codes that the server has given a refusal, from pyarrow's text."""
     codes = _REASONS.search(text)
-    if codes:
-        return re.findall(r"reason (\w+)", codes[0])
-    return [reason for reason, sentence in _SENTENCES.items() if re.search(sentence, message)]
+    return re.findall(r"reason (\w+)", codes[1]) if codes else []
 
 
 def _translate(cause: Exception) -> Error:
@@ -129,7 +126,7 @@ def _translate(cause: Exception) -> Error:
         return kind(f"lost the connection to the server ({message}); a read can be repeated, but a change may have been made")
     if prefix:
         kind = _BY_STATUS.get(prefix[1], kind)
-    reasons = _reasons(text, message)
+    reasons = _reasons(text)
     if "outdated" in reasons:
         kind = OutdatedError
     error = kind(f"{message}. {_ADVICE[kind]}" if kind in _ADVICE else message)

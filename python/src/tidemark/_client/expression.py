@@ -7,7 +7,7 @@ decoded is left for pyarrow to evaluate.
 
 import functools
 import struct
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -73,28 +73,6 @@ def operands(node: Node, function: str) -> list[Node]:
     if isinstance(node, Call) and node.function == function:
         return [operand for argument in node.arguments for operand in operands(argument, function)]
     return [node]
-
-
-def conjunction_without(expression: pc.Expression, is_dropped: Callable[[Node], bool]) -> pc.Expression | None:
-    """Returns a filter without some of the conditions that it joins with AND, or None if none is left."""
-    root = decode(expression)
-    conditions = [] if root is None else operands(root, "and_kleene")
-    kept = [condition for condition in conditions if not is_dropped(condition)]
-    if len(kept) == len(conditions):
-        return expression
-    return functools.reduce(pc.and_kleene, map(_encode, kept)) if kept else None
-
-
-def _encode(node: Node) -> pc.Expression:
-    """Takes the nodes that DuckDB makes, of which only is_in has options other than the defaults."""
-    if isinstance(node, Column):
-        return pc.field(*node.path)
-    if isinstance(node, Literal):
-        return pc.scalar(node.value)
-    arguments = list(map(_encode, node.arguments))
-    if node.function == "is_in":
-        return arguments[0].isin(node.options["value_set"].values)
-    return getattr(pc, node.function)(*arguments)
 
 
 def _node(entries: Iterator[tuple[str, str]], values: pa.RecordBatch, entry: tuple[str, str] | None = None) -> Node:

@@ -34,22 +34,22 @@ from tidemark._engine.syntax.target import (
     CREATE,
     CREATE_PLAIN_VIEW,
     CREATE_VIEW,
-    DELETE,
     VIEW_COMMANDS,
     Target,
     resolve,
     target_of,
 )
-from tidemark._engine.write.change import Change, begin_change, parse_change
+from tidemark._engine.write.change import Change, parse_change
 from tidemark._engine.write.insert import Write
 from tidemark._engine.write.view import changed_settings, standalone_query, with_column_names
 
+from .library import new_database
 from .names import INTERNAL, ROW, create_information_schema, in_duckdb_terms, lists_tables, with_own_listings
-from .parameters import exact_parameters, run_with_parameters
+from .parameters import exact_parameters
 from .plainviews import PlainView, PlainViews, misfit, named_views, with_sources
 from .result import Rows
 from .tables import Tables, described_names, full_name, plain_names
-from .types import cut_nanoseconds, is_duckdb_1
+from .types import cut_nanoseconds
 
 if TYPE_CHECKING:
     import duckdb
@@ -68,9 +68,7 @@ _Opener = Callable[[str], tuple[Description, Source]]  # takes a name without th
 
 def changed_by(write: object) -> str:
     """Returns the table whose stored rows a statement changes, or nothing."""
-    if isinstance(write, Change) or (isinstance(write, Write) and write.command == DELETE):
-        return write.name
-    return ""
+    return write.name if isinstance(write, Change) else ""
 
 
 def _mentions(query: str, name: str) -> bool:
@@ -168,12 +166,7 @@ class Engine:
         if found.is_plain_insert:
             return None
         self._check_write(target, frames)
-        read_at = begin_change(source)
-        if read_at is not None:
-            return Change(found, (table, source), read_at, cursor, types_parameters, rounds)
-        if target.command == DELETE and found.condition and not (found.source or found.returning or found.named_queries):
-            return None  # `Write` has the DELETE of release 0.10.0
-        raise InvalidError("Not implemented Error: this statement needs every node of the cluster to run release 0.11.0 or later")
+        return Change(found, (table, source), cursor, types_parameters, rounds)
 
     def _resolve(self, statement: Statement, target: Target) -> tuple[str, bool, duckdb.DuckDBPyConnection]:
         """Returns the result of `resolve`, and a cursor with the settings."""
@@ -220,10 +213,7 @@ class Engine:
 
         if target.command == CREATE or is_view:
             return Write(target, name, None, reads_table)
-        table, source = self._open_table(name)
-        write = Write(target, name, table, reads_table)
-        write.upserts = target.replaces and begin_change(source) is not None
-        return write
+        return Write(target, name, self._open_table(name)[0], reads_table)
 
     def tables_for(self, statement: Statement) -> Tables:
         """Lists all of the caller's tables only if a statement may read some that it does not name."""
@@ -392,7 +382,7 @@ class Engine:
         text = for_columns(text, statements, described, parameters, self.search_path, collations, views)
         collations.check_unscanned(cursor)
         try:
-            result = run_with_parameters(cursor, text, parameters)
+            result = cursor.sql(text, params=parameters)
         except sys.modules["duckdb"].CatalogException as error:
             if missing := _BLOCKED_TABLE.search(str(error)):
                 refuse_outdated(blocked[int(missing[1])])
@@ -620,13 +610,7 @@ class Engine:
 
     def _cursor(self) -> duckdb.DuckDBPyConnection:
         if self._root is None:
-            # Replacement scans would find the variables of this module.
-            config: dict[str, Any] = {"python_enable_replacements": False}
-            if (
-                is_duckdb_1()
-            ):  # which fails on the Bloom filters of joins, and changes the values of their other filters
-                config["disabled_optimizers"] = "join_filter_pushdown"
-            self._root = sys.modules["duckdb"].connect(config=config)
+            self._root = new_database()
             self._lakes.register(self._root)
         return self._root.cursor()
 

@@ -7,8 +7,6 @@ from typing import TYPE_CHECKING
 from tidemark._client.quoting import quote_text
 from tidemark._engine.syntax.statement import Statement
 
-from .types import is_duckdb_1
-
 if TYPE_CHECKING:
     import duckdb
 
@@ -77,9 +75,8 @@ def in_duckdb_terms(statement: Statement, tables: list[str], has_own_catalog: bo
         spelt = statement.text[token.start : token.end]
         is_first = before != "."
         if not token.is_name:
-            if word.startswith("x'") and is_duckdb_1():  # which takes these bytes for text
-                texts[at] = f" unhex({spelt[1:]})"
-        elif reads_catalog and word == "information_schema" and dot == "." and name in _OWN_VIEWS:
+            continue
+        if reads_catalog and word == "information_schema" and dot == "." and name in _OWN_VIEWS:
             if is_first:
                 texts[at] = f" {_OWN_SCHEMA}"
             elif catalog in ("tidemark", "memory", "system"):

@@ -9,11 +9,8 @@ import pyarrow as pa
 
 from tidemark._client.columns import _has_nanoseconds, from_values, without_float16
 from tidemark._client.errors import InvalidError
-from tidemark._client.quoting import quote_name, quote_text
-from tidemark._engine.syntax.statement import Statement
 
-from .names import INTERNAL
-from .types import MAX_DIGITS, cut_nanoseconds, is_duckdb_1, readable_field
+from .types import MAX_DIGITS, cut_nanoseconds, readable_field
 
 if TYPE_CHECKING:
     import duckdb
@@ -33,66 +30,6 @@ def by_name(parameters: Any) -> dict[str, Any]:
     if isinstance(parameters, Mapping):
         return {str(name).lower(): value for name, value in parameters.items()}
     return {str(number): value for number, value in enumerate(parameters or (), 1)}
-
-
-def run_with_parameters(cursor: duckdb.DuckDBPyConnection, text: str, parameters: Any) -> duckdb.DuckDBPyRelation:
-    """DuckDB 1 holds Python's global lock while it fetches the result of a query with parameters, and so waits forever
-    for a scan that needs the lock. It gets the values as variables of the cursor instead.
-    """
-    if not parameters or not is_duckdb_1():
-        return cursor.sql(text, params=parameters)
-    try:  # which also checks that the parameters are those of the query
-        names = [row[0] for row in cursor.execute(f"DESCRIBE FROM ({text}\n)", parameters).fetchall()]
-    except sys.modules["duckdb"].ParserException:  # it is no query
-        return cursor.sql(text, params=parameters)
-    expressions = {}
-    for number, (name, value) in enumerate(by_name(parameters).items()):
-        if constant := _without_type(value):  # a variable would give it that of an integer
-            expressions[name] = constant
-            continue
-        variable = f"{INTERNAL}parameter{number}"
-        cursor.execute(f"SET VARIABLE {quote_name(variable)} = ?", [value])
-        expressions[name] = f"getvariable({quote_text(variable)})"
-        if isinstance(value, int):  # as a bare constant, it would take a narrower type from the value beside it
-            expressions[name] = f"coalesce({expressions[name]}, NULL)"
-    result = cursor.sql(_substituted(Statement(text), expressions))
-    if result.columns == names:
-        return result
-    return result.project(", ".join(f"#{at} AS {quote_name(name)}" for at, name in enumerate(names, 1)))
-
-
-def _without_type(value: Any) -> str | None:
-    """Returns the SQL of a value that has only nulls and lists, and otherwise None."""
-    if value is None:
-        return "NULL"
-    if not isinstance(value, list | tuple):
-        return None
-    items = []
-    for each in value:
-        item = _without_type(each)
-        if item is None:
-            return None
-        items.append(item)
-    return f"[{', '.join(items)}]"
-
-
-def _substituted(statement: Statement, expressions: Mapping[str, str]) -> str:
-    """Puts expressions, which are named as by by_name, in the place of ?, ?1, $1 and $name."""
-    replacements = {}
-    highest = 0
-    for at, token in enumerate(statement.tokens):
-        if statement.keyword(at) not in ("?", "$"):
-            continue
-        name = str(highest + 1)
-        for after in statement.tokens[at + 1 : at + 2]:
-            if token.text == "$" or (after.start == token.end and after.text.isdecimal()):
-                name = after.text.lower()
-                replacements[at + 1] = ""
-        if name.isdecimal():
-            name = str(int(name))
-            highest = max(highest, int(name))
-        replacements[at] = f" ({expressions[name]}) "
-    return statement.replaced(replacements).text
 
 
 def _exact(cursor: duckdb.DuckDBPyConnection, value: Any, report_cut: Callable[[str], None]) -> Any:

@@ -94,6 +94,6 @@ def _is_plain(node: Node) -> bool:
             return node.call.get("function_name") in _PLAIN_SOURCES
         case "FUNCTION":
             return node.function != "json_serialize_plan"  # which binds a query of its own
-        case str(kind) if kind.endswith("_NODE"):  # DuckDB 2 can have a write in a WITH clause
+        case str(kind) if kind.endswith("_NODE"):  # DuckDB can have a write in a WITH clause
             return kind in QUERY_NODES
     return node.type != "SHOW_REF"

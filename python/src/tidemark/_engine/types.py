@@ -1,7 +1,5 @@
-"""Decides how DuckDB gets each column over Flight, so that no value changes unnoticed and no pushed filter is wrong."""
+"""Decides how DuckDB gets each column over Flight, so that no value changes unnoticed."""
 
-import datetime as dt
-import re
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -9,29 +7,10 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from tidemark._client.columns import without_float16
-from tidemark._client.expression import Call, Column, Node, conjunction_without
 from tidemark._client.quoting import quote_name, quote_text
 from tidemark._client.scan import Source
 
 MAX_DIGITS = 38
-_OLDEST = (1, 5)
-
-
-def duckdb_version() -> tuple[int, ...]:
-    """Returns the numbers of the version, or raises ImportError unless an accepted DuckDB is installed."""
-    try:
-        import duckdb
-    except ImportError as error:
-        raise ImportError("db.sql() needs DuckDB: pip install duckdb") from error
-    version = tuple(map(int, re.findall(r"\d+", duckdb.__version__)[:3]))
-    if version < _OLDEST:
-        raise ImportError(f"DuckDB {duckdb.__version__} is too old: pip install --upgrade duckdb")
-    return version
-
-
-def is_duckdb_1() -> bool:
-    """DuckDB 1 pushes down filters that it translates wrongly, and has no zoned timestamps in nanoseconds."""
-    return duckdb_version() < (2, 0)
 
 
 def readable(source: Source) -> Source:
@@ -53,8 +32,6 @@ def select_list(schema: pa.Schema) -> list[str] | None:
         if _has(field.type, _is_too_wide):
             reason = f"DuckDB has no decimal with more than {MAX_DIGITS} digits; leave out the column {name}"
             values.append(f"error({quote_text(reason)})::DOUBLE AS {name}")
-        elif is_duckdb_1() and not _is_filtered_exactly(readable_field(field)):
-            values.append(f"[{name}][1] AS {name}")  # DuckDB pushes no filter past an expression
         else:
             values.append(name)
     return None if values == list(map(quote_name, schema.names)) else values
@@ -77,8 +54,6 @@ def readable_field(field: pa.Field) -> pa.Field:
     kind = field.type
     if pa.types.is_decimal(kind) and (pa.types.is_decimal256(kind) or not 0 <= kind.scale <= kind.precision):
         kind = pa.decimal128(_digits(kind), max(kind.scale, 0))
-    elif pa.types.is_timestamp(kind) and kind.tz and kind.unit in ("s", "ms") and is_duckdb_1():
-        kind = pa.timestamp("us", kind.tz)  # or DuckDB cuts a filter's constant to the unit
     elif pa.types.is_struct(kind):
         kind = pa.struct([readable_field(child) for child in kind])
     elif pa.types.is_map(kind):
@@ -90,55 +65,7 @@ def readable_field(field: pa.Field) -> pa.Field:
     return field.with_type(kind)
 
 
-def _is_filtered_exactly(field: pa.Field) -> bool:
-    """Reports whether DuckDB 1 is known to push down no wrong filter, apart from those of `without_inexact_lists`."""
-    kind = field.type
-    types = pa.types
-    if b"ARROW:extension:name" in (field.metadata or {}):
-        return False
-    if types.is_struct(kind):
-        return all(map(_is_filtered_exactly, kind))
-    if types.is_timestamp(kind):
-        return kind.tz is None or kind.unit == "us"
-    if types.is_integer(kind):
-        return bool(kind != pa.uint64())
-    if types.is_time(kind):
-        return bool(kind.unit != "ns")
-    if types.is_decimal(kind):  # with some joins, 1.5.0 fails on such a filter and closes its database
-        return duckdb_version() >= (1, 5, 5)
-    gets_no_filter = types.is_nested(kind) or types.is_duration(kind) or kind in (pa.uuid(), pa.null())
-    is_text = kind in (pa.string(), pa.large_string(), pa.binary(), pa.large_binary())
-    is_plain = types.is_fixed_size_binary(kind) or kind in (pa.bool_(), pa.date32())
-    return bool(gets_no_filter or is_text or is_plain)
-
-
-def without_inexact_lists(filter: pc.Expression | None, schema: pa.Schema) -> pc.Expression | None:
-    """Drops the IN lists that DuckDB 1 may have changed. It checks every list again itself.
-
-    It passes their values as Python's dates and times, which have neither nanoseconds nor infinity.
-    """
-
-    def is_inexact(node: Node) -> bool:
-        match node:
-            case Call("is_in", (Column(path),), options):
-                kind = pa.struct(schema)
-                for name in path:
-                    kind = kind.field(name).type
-                values = options["value_set"].values
-                if not (pa.types.is_timestamp(values.type) or pa.types.is_date(values.type)):
-                    return False
-                days = values.cast(pa.timestamp("us")).cast(pa.date32()).to_pylist()
-                return getattr(kind, "unit", None) == "ns" or dt.date.min in days or dt.date.max in days
-            case Call(_, arguments):
-                return any(map(is_inexact, arguments))
-        return False
-
-    return conjunction_without(filter, is_inexact) if filter is not None and is_duckdb_1() else filter
-
-
 def _may_lose_nanoseconds(kind: pa.DataType) -> bool:
-    if pa.types.is_timestamp(kind):
-        return kind.unit == "ns" and kind.tz is not None and is_duckdb_1()
     return kind in (pa.duration("ns"), pa.month_day_nano_interval())
 
 
@@ -160,8 +87,4 @@ def cut_nanoseconds(values: pa.Array) -> str | None:
     else:
         counts = values.cast(pa.int64())
         is_cut = pc.any(pc.not_equal(pc.multiply(pc.divide(counts, 1000), 1000), counts)).as_py()
-    if not is_cut:
-        return None
-    if pa.types.is_timestamp(kind):
-        return "DuckDB 1 keeps only the microseconds of a timestamp with a zone (DuckDB 2 keeps all)"
-    return "DuckDB keeps only the microseconds of an interval"
+    return "DuckDB keeps only the microseconds of an interval" if is_cut else None

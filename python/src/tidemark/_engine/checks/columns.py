@@ -39,7 +39,7 @@ def for_columns(
     original = tree.statement.text if tree else ""
     unseen = len(statements) - 1  # whose queries are not in the tree
     if tree is not None and views:
-        with suppress(InvalidError):  # too large, or DuckDB 1 cannot write a join again
+        with suppress(InvalidError):  # too large
             tree = _tree_of(expanded(tree.statement, views, hidden, search_path()))
             unseen -= len(views)
     messages = named_warnings(types, statements) if tree is None or unseen else []

@@ -17,7 +17,6 @@ from tidemark._engine.parameters import by_name
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.parser import evaluate
 from tidemark._engine.syntax.statement import Statement
-from tidemark._engine.types import is_duckdb_1
 
 _UNIT_DIGITS = {"s": 0, "ms": 3, "us": 6, "ns": 9}
 _KEYWORD_TYPES = {
@@ -157,7 +156,7 @@ def _change_of_instant(time: _Time, kind: pa.DataType, column: pa.DataType, oper
             return None
         return "drop its time of day. Write a date, or TIMESTAMP before the quotes"
     digits = _UNIT_DIGITS[kind.unit]
-    if is_zoned and (digits < 6 or is_duckdb_1()):
+    if is_zoned and digits < 6:
         digits = 6
     if digits < 6 and fraction[digits:].strip("0"):
         return "round it to the column's unit. Write TIMESTAMP before the quotes"
@@ -168,5 +167,5 @@ def _cut_fraction(fraction: str, digits: int, column: pa.DataType, operator: str
     is_finer = getattr(column, "unit", None) == "ns" and digits < 9
     if not fraction[digits:].strip("0") or (operator in _SAME_WHEN_CUT and not is_finer):
         return None
-    advice = ", or no type before the quotes (for a column with a zone, that needs DuckDB 2)" if is_finer else ""
+    advice = ", or no type before the quotes" if is_finer else ""
     return f"cut it to a precision of {digits} decimals. Write no more than those{advice}"

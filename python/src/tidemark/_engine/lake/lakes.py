@@ -58,7 +58,7 @@ class Lakes:
         except ImportError:
             return
         root.register_filesystem(LakeFileSystem(self._connection, self.cache))
-        # DuckDB 2 takes these files for local ones, which it would not cache, or in blocks that are too small for a call.
+        # DuckDB takes these files for local ones, which it would not cache, or in blocks that are too small for a call.
         if root.execute("FROM duckdb_settings() WHERE name = 'cache_local_files'").fetchall():
             root.execute("SET GLOBAL cache_local_files = true")
             root.execute(f"SET GLOBAL external_file_cache_local_max_block_size = {_BLOCK_BYTES}")
@@ -86,7 +86,7 @@ class Lakes:
             return None
         try:
             return self._plan(cursor, table, restricted, at)
-        except Error as error:  # also of a server without the action; if it matters, the read over Flight raises it
+        except Error as error:  # if it matters, the read over Flight raises it
             _log.info("%s is read over Flight: %s", table.name, error)
             return None
 

@@ -18,7 +18,7 @@ from tidemark._client.scan import POSITION, PositionScan, Scan, Source
 from tidemark._client.table import Table
 from tidemark._engine.lake.plan import LakePlan
 from tidemark._engine.names import INTERNAL, ROW
-from tidemark._engine.types import cut_nanoseconds, readable, select_list, without_inexact_lists
+from tidemark._engine.types import cut_nanoseconds, readable, select_list
 
 from .pinned import PinnedCount, PinnedState
 
@@ -125,7 +125,6 @@ class _CountingTable(Table):
     def scanner(self, columns: Sequence[str] | None = None, filter: pc.Expression | None = None, **tuning: Any) -> Any:
         names = self.schema.names if columns is None else list(columns)
         stored = [name for name in names if name != ROW]
-        filter = without_inexact_lists(filter, self._rows.schema)
         kind = PositionScan if POSITION[0] in self._rows.schema.names else Scan
         scan = self._state.scan(stored, filter) if self._state else kind(self._rows, stored, filter)
         return _DuckDBScan(scan, names.index(ROW) if ROW in names else None, self._check)

@@ -1,4 +1,4 @@
-"""The typed interface of DuckDB's syntax trees. It hides the differences between those of versions 1 and 2."""
+"""The typed interface of DuckDB's syntax trees."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -58,6 +58,7 @@ class Node(dict[str, Any]):
     # Of expressions.
     column_names = _Texts("column_names")
     identifier = _Text("identifier")  # of a parameter
+    literal = _Part("literal")  # of a constant
     subquery_type = _Text("subquery_type")
     relation_name = _Text("relation_name")  # before a star
     child = _Part("child")  # of a cast, COLLATE or ANY
@@ -118,30 +119,18 @@ class Node(dict[str, Any]):
     @property
     def text(self) -> str | None:
         """The value of a constant in quotes."""
-        if self.kind != "CONSTANT":
-            return None
-        if "literal" in self:
-            return str(self["literal"].get("text", "")) if self["literal"].get("kind") == "STRING" else None
-        value = self["value"]
-        return str(value.get("value", "")) if value["type"]["id"] == "VARCHAR" and not value.get("is_null") else None
+        return str(self.literal.get("text", "")) if self.literal.get("kind") == "STRING" else None
 
     @property
     def integer(self) -> str | None:
         """The digits of a whole number."""
-        if self.kind != "CONSTANT":
-            return None
-        if "literal" in self:
-            text = self["literal"].get("text", "") if self["literal"].get("kind") == "INTEGER" else ""
-        else:
-            text = str(self["value"].get("value")) if self["value"]["type"]["id"] in ("INTEGER", "BIGINT") else ""
+        text: str = self.literal.get("text", "") if self.literal.get("kind") == "INTEGER" else ""
         return text if text.removeprefix("-").isdigit() else None
 
     @property
     def is_fraction(self) -> bool:
         """Whether it is a number such as 1.5."""
-        if self.kind != "CONSTANT":
-            return False
-        return bool(self["literal"]["kind"] == "NUMERIC" if "literal" in self else self["value"]["type"]["id"] == "DECIMAL")
+        return self.literal.get("kind") == "NUMERIC"
 
     @property
     def operator(self) -> str | None:
@@ -172,8 +161,7 @@ class Node(dict[str, Any]):
             return None
         if "query_location" in self and "query_location" in self.child:
             return None
-        name = self["type_expr"].get("type_name") if "type_expr" in self else self["cast_type"].get("id")
-        return str(name).lower().replace("timestamp with time zone", "timestamptz")
+        return str(self["type_expr"]["type_name"]).lower().replace("timestamp with time zone", "timestamptz")
 
     @property
     def query(self) -> Node:
@@ -194,7 +182,7 @@ class Node(dict[str, Any]):
         named = []
         for entry in self.get("cte_map", {}).get("map", ()):
             value = entry["value"]
-            named.append((entry["key"].lower(), value.get("query_node") or value["query"]["node"], value.get("aliases", [])))
+            named.append((entry["key"].lower(), value["query_node"], value.get("aliases", [])))
         return named
 
     @property

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import cache, lru_cache
 from typing import TYPE_CHECKING, Any
 
-from tidemark._engine.types import duckdb_version
+from tidemark._engine.library import new_database, require_duckdb
 
 from .node import Node
 
@@ -37,8 +37,8 @@ class Token:
 
 
 def tokenize(text: str) -> Iterator[Token]:
-    """Leaves out comments. DuckDB 1 stops at text that is no token, such as a quote that is not closed."""
-    duckdb_version()
+    """Leaves out comments."""
+    require_duckdb()
     # DuckDB counts bytes, so it gets one for each character.
     plain = text if text.isascii() else "".join(c if c.isascii() else " " if c in _WIDE_SPACES else "z" for c in text)
     found = sys.modules["duckdb"].tokenize(plain)
@@ -47,7 +47,7 @@ def tokenize(text: str) -> Iterator[Token]:
         kind = token_type.name
         if kind == "comment":
             continue
-        spelt = plain[start:limit]  # with the space after it, and in DuckDB 1 the comments
+        spelt = plain[start:limit]  # with the space after it
         if spelt.startswith('"'):
             end = start + _after_quotes(spelt, 0)
             yield Token(text[start + 1 : end - 1].replace('""', '"'), True, start, end)
@@ -56,7 +56,7 @@ def tokenize(text: str) -> Iterator[Token]:
             end = start + (_after_quotes(spelt, 1) if is_bytes else len(spelt.rstrip()))
             yield Token(text[start:end], False, start, end)
         else:
-            bare = "".join(spelt.partition("--")[0].partition("/*")[0].split()[:1])
+            bare = "".join(spelt.split()[:1])
             yield from _unquoted(text, start, bare, kind == "numeric_const")
 
 
@@ -69,7 +69,7 @@ def _after_quotes(spelt: str, opening: int) -> int:
 
 
 def _unquoted(text: str, start: int, bare: str, is_number: bool) -> Iterator[Token]:
-    """Divides an operator into its characters, and $1 into two tokens, as only some versions of DuckDB do."""
+    """Divides an operator into its characters."""
     end = start + len(bare)
     for at, character in enumerate(bare, start):
         is_name = character.isalpha() or character == "_"
@@ -82,9 +82,7 @@ def _unquoted(text: str, start: int, bare: str, is_number: bool) -> Iterator[Tok
 @cache
 def _parser() -> duckdb.DuckDBPyConnection:
     """Returns a database that runs nothing of the user's."""
-    connection: duckdb.DuckDBPyConnection = sys.modules["duckdb"].connect(
-        config={"threads": 1, "enable_external_access": False}
-    )
+    connection = new_database(threads=1, enable_external_access=False)
     connection.execute("SET TimeZone = 'UTC'")
     return connection
 
@@ -122,8 +120,7 @@ def parse(text: str, is_verbose: bool = False) -> Node:
 
 
 def unparse(document: Node) -> str:
-    text = _call("SELECT json_deserialize_sql($1::JSON)", json.dumps(document))
-    return text.replace(f"({VARIABLE} -> ", f"(lambda {VARIABLE}: ")  # DuckDB 1 writes a form that DuckDB 2 refuses
+    return _call("SELECT json_deserialize_sql($1::JSON)", json.dumps(document))
 
 
 def is_variable(node: Node) -> bool:

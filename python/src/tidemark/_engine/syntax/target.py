@@ -33,7 +33,7 @@ class Target:
     if_exists: bool = False
     cascades: bool = False
     keeps_expired: bool | None = None  # None unless the statement says
-    rest: str = ""  # the query, or the condition of a DELETE
+    rest: str = ""  # the query
     refusal: str = ""  # why only a temporary table can take the statement
 
 
@@ -74,7 +74,7 @@ class _Reader:
 
 
 def target_of(statement: Statement) -> Target | None:
-    """Returns None for a statement that cannot write to a table of the server. It does not check the syntax."""
+    """Returns None unless a statement is an INSERT, or may create a table or view on the server. It does not check the syntax."""
     reader = _Reader(statement)
     if reader.take("create", "view") or reader.take("create", "or", "replace", "view"):
         return _plain_view(reader, replaces=statement.keyword(1) == "or")
@@ -83,13 +83,11 @@ def target_of(statement: Statement) -> Target | None:
     for command in VIEW_COMMANDS:
         if reader.take(*command.lower().split()):
             return _view(reader, Target(command))
-    if statement.keyword(0) not in ("insert", "delete", "create"):
+    if statement.keyword(0) not in ("insert", "create"):
         return None
     reader = _Reader(statement.with_numbered_parameters())
     if reader.take("insert"):
         target = _insert(reader)
-    elif reader.take("delete", "from"):
-        target = _delete(reader)
     elif reader.take("create", "table"):
         target = _create(reader)
     elif reader.take("create", "or", "replace", "table"):
@@ -109,14 +107,6 @@ def _insert(reader: _Reader) -> Target:
     target.by_name = reader.take("by", "name")
     reader.take("by", "position")
     target.columns = reader.columns()
-    return target
-
-
-def _delete(reader: _Reader) -> Target:
-    target = Target(DELETE, reader.names("."))
-    if reader.take("as") or reader.statement.keyword(reader.at) not in ("where", "using", "returning"):
-        target.alias = "".join(reader.names("."))
-    reader.take("where")
     return target
 
 

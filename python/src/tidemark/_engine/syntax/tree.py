@@ -6,13 +6,10 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property, lru_cache
-from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
-from tidemark._client.errors import InvalidError
-from tidemark._client.quoting import quote_name, quote_text
+from tidemark._client.quoting import quote_text
 from tidemark._engine.names import INTERNAL
-from tidemark._engine.types import is_duckdb_1
 
 from .node import Node, walk
 from .parser import _parser, parse, unparse
@@ -26,7 +23,6 @@ TEXT, UNTYPED = "text in quotes", "null or parameter"
 
 _Namer = Callable[[dict[str, Any]], str]  # of a type in one of DuckDB's plans
 _MARK = f"{INTERNAL}type"
-_LAMBDA = f"{INTERNAL}lambda "
 _MAX_KEPT_TEMPLATE = 4000  # characters; one with the elements of an array may have millions
 
 
@@ -45,9 +41,6 @@ class Tree:
         self._parents: dict[int, Node] = {}
         self._is_stale = True  # something has changed since the nodes were found
         self.find_nodes()
-        for node in self.nodes if is_duckdb_1() else ():
-            self._keep_meaning(node)
-        self._is_stale = is_duckdb_1()
 
     def find_nodes(self) -> None:
         """Adds the nodes that replacements have brought in. Until then, nodes has only those that the user wrote."""
@@ -68,21 +61,6 @@ class Tree:
                     parent = value
                 pending += [(each, parent) for each in value.values() if isinstance(each, dict | list)]
         self.nodes.reverse()
-
-    def _keep_meaning(self, node: Node) -> None:
-        """DuckDB 1 would write 1e0 as the decimal 1.0, a lambda in a form that DuckDB 2 refuses, and CROSS JOIN as a comma."""
-        if node.type == "JOIN" and node.ref_type == "CROSS":
-            outer = takewhile(lambda each: each.type == "JOIN", self.ancestors(node))
-            if any(each.ref_type != "CROSS" for each in outer):
-                node |= {"ref_type": "REGULAR", "condition": Node(alias="")}
-                _put(node.condition, "true", [])
-        elif node.kind == "CONSTANT" and node["value"]["type"]["id"] == "DOUBLE":
-            _put(node, f"CAST('{node['value']['value']!r}' AS DOUBLE)", [])
-        elif node.kind == "LAMBDA":
-            parameters = node["lhs"].row_values or [node["lhs"]]
-            if all(each.kind == "COLUMN_REF" and self.index(each) is None for each in parameters):  # not x -> 'a'
-                names = ", ".join(quote_name(each.column_names[0]) for each in parameters)
-                _put(node["lhs"], quote_name(_LAMBDA + names), [])
 
     def ancestors(self, node: Node) -> Iterator[Node]:
         """Yields the nearest first."""
@@ -133,7 +111,7 @@ class Tree:
     def written_type(self, node: Node) -> str:
         """Returns the first word of the type in a cast that the user has written without a precision, and else nothing.
 
-        The tree has the same type for numeric and numeric(18, 3), and in DuckDB 1 for oid and bigint.
+        The tree has the same type for numeric and numeric(18, 3).
         """
         if node.kind != "CAST":
             return ""
@@ -150,7 +128,7 @@ class Tree:
         return " ".join(map(self.statement.keyword, range(max(start, 0), end))), self.word(end + 1) if has_size else ""
 
     def _type_index(self, node: Node) -> int:
-        at = self.index(_element_type(node)[0] if "type_expr" in node else node)
+        at = self.index(_element_type(node)[0])
         if at is None:  # as in numeric '1.5'
             at = (self.index(node.child) or 0) - 1 if node.child.text is not None else -1
         elif self.word(at) == ":":
@@ -169,8 +147,7 @@ class Tree:
         is_table = node.type == "BASE_TABLE"
         keys = ("catalog_name", "schema_name", "table_name") if is_table else ("catalog", "schema", "function_name")
         node.update(zip(keys, ("", "", *path)[-3:], strict=True))
-        if "qualified_name" in node:
-            node["qualified_name"] = {"path": list(path)}
+        node["qualified_name"] = {"path": list(path)}
 
     def replace_table(self, table: Node, subquery: str, *operands: Node) -> None:
         """Puts a subquery in the place of a part of FROM, under the same aliases."""
@@ -212,14 +189,14 @@ class Tree:
         return any(item is node for item in items) and not node.alias
 
     def text(self) -> str:
-        return _unparse(self._document)
+        return unparse(self._document)
 
     def types(self, expressions: Iterable[Node], name_of: _Namer | None = None) -> Callable[[Node], str | None]:
         """Returns what gives the type of each expression, or None if DuckDB does not tell it, as in an invalid query."""
         nodes = {id(node): node for node in expressions}
         known = {key: _type_of_constant(node) for key, node in nodes.items()}
         left = [node for key, node in nodes.items() if known[key] is None and not expands(node)]
-        if alone := [node for node in left if _stands_alone(node)]:  # DuckDB 2 has only their values in a plan
+        if alone := [node for node in left if _stands_alone(node)]:  # DuckDB has only their values in a plan
             with suppress(sys.modules["duckdb"].Error):
                 kinds = self._cursor().sql(f"SELECT {sql_of(*alone)}").types
                 known |= {id(node): str(kind) for node, kind in zip(alone, kinds, strict=True)}
@@ -293,7 +270,7 @@ class Tree:
 
     def _plan(self, text: str) -> str:
         (plan,) = self._cursor().sql(f"SELECT json_serialize_plan({quote_text(text)}, skip_null := true)").fetchall()[0]
-        return str(plan).replace('"value":NAN', '"value":NaN')  # DuckDB 2 writes what is no JSON even to Python
+        return str(plan).replace('"value":NAN', '"value":NaN')  # DuckDB writes what is no JSON even to Python
 
 
 def type_name(described: dict[str, Any]) -> str:
@@ -321,11 +298,6 @@ def scalar_type_name(described: dict[str, Any]) -> str:
     return name if is_simple else "VARCHAR"
 
 
-def is_writable(document: Node) -> bool:
-    """Reports whether a text has a tree that DuckDB is sure to write again. Version 1 leaves out the parentheses of joins."""
-    return "statements" in document and not (is_duckdb_1() and any(right for _, right in _joins(document)))
-
-
 def select_list(query: Node) -> list[Node]:
     """Of a union or a recursive query, returns that of the first part, which names the columns."""
     return select_list(query.branches[0]) if query.branches else list(query.select_list)
@@ -338,16 +310,13 @@ def verb_of(cast: Node) -> str:
 def type_of_cast(cast: Node) -> tuple[str, str]:
     """Returns the name of the type or of its elements in upper case, and the brackets of its lists."""
     element, dimensions = _element_type(cast)
-    name = element.get("type_name") or element["id"]
-    if name == "UNBOUND":  # DuckDB 1 resolves JSON and unknown names later
-        name = element["type_info"].get("name", name)
-    return str(name).upper(), "[]" * dimensions
+    return str(element["type_name"]).upper(), "[]" * dimensions
 
 
 def _element_type(cast: Node) -> tuple[Node, int]:
-    kind, dimensions = cast.get("type_expr") or cast["cast_type"], 0
-    while kind.get("id") == "LIST" or (kind.get("type_name") == "list" and kind["children"]):
-        kind = kind["children"][0] if "children" in kind else kind["type_info"]["child_type"]
+    kind, dimensions = cast["type_expr"], 0
+    while kind["type_name"] == "list" and kind["children"]:
+        kind = kind["children"][0]
         dimensions += 1
     return kind, dimensions
 
@@ -355,7 +324,7 @@ def _element_type(cast: Node) -> tuple[Node, int]:
 def constant_text(node: Node) -> str | None:
     """Returns the value of a constant in quotes, also with a cast to text."""
     if node.kind == "CAST":
-        kind = node["type_expr"].get("type_name", "") if "type_expr" in node else node["cast_type"]["id"]
+        kind = node["type_expr"]["type_name"]
         return constant_text(node.child) if kind.lower() in ("varchar", "text") else None
     return node.text
 
@@ -368,34 +337,16 @@ def is_untyped(node: Node) -> bool:
 def sql_of(*nodes: Node) -> str:
     document = json.loads(_parsed("1"), object_hook=Node)
     document.query["select_list"] = [node.but(alias="") for node in nodes]
-    return _unparse(document).removeprefix("SELECT ")
+    return unparse(document).removeprefix("SELECT ")
 
 
 def sql_of_query(query: Node) -> str:
-    return _unparse(Node(error=False, statements=[Node(node=query, named_param_map=[])]))
+    return unparse(Node(error=False, statements=[Node(node=query, named_param_map=[])]))
 
 
 def expression(template: str, *operands: Node) -> Node:
     """Returns a new expression, in which $1, $2 and so on are the operands."""
     return _filled(template, operands).select_list[0]
-
-
-def _unparse(document: Node) -> str:
-    text = unparse(document)
-    if not is_duckdb_1():
-        return text
-    joins = _joins(document)
-    if len(joins) > 1 and joins != _joins(parse(text, is_verbose=True)):
-        raise InvalidError(
-            "Not implemented Error: DuckDB 1 would lose the parentheses of a join; write it as a subquery"
-        )
-    return re.sub(f'"{_LAMBDA}((?:[^"]|"")*)" ->', lambda m: "lambda " + m[1].replace('""', '"') + ":", text)
-
-
-def _joins(document: Node) -> list[tuple[bool, bool]]:
-    """Tells of each join, other than by a comma, which of its sides are joins."""
-    joins = (node for node in walk(document) if node.type == "JOIN" and node.ref_type != "CROSS")
-    return sorted((node.left.type == "JOIN", node.right.type == "JOIN") for node in joins)
 
 
 def expands(node: Node) -> bool:
@@ -418,8 +369,6 @@ def _type_of_constant(node: Node) -> str | None:
         return TEXT
     if digits := node.integer:
         return "INTEGER" if abs(int(digits)) < 2**31 else "BIGINT" if abs(int(digits)) < 2**63 else "HUGEINT"
-    if "value" in node:
-        return UNTYPED if node["value"]["is_null"] else scalar_type_name(node["value"]["type"])
     if node["literal"]["kind"] == "NUMERIC" and (parts := re.fullmatch(r"-?(\d*)\.(\d+)", node["literal"]["text"])):
         return f"DECIMAL({len(parts[1] + parts[2])}, {len(parts[2])})"
     return UNTYPED if node["literal"]["kind"] == "NULL_LITERAL" else None

@@ -12,7 +12,6 @@ import pyarrow as pa
 
 from tidemark._client.connection import Description
 from tidemark._client.quoting import quote_name, quote_text
-from tidemark._engine.types import is_duckdb_1
 
 _INTEGERS = {f"{sign}{size}" for sign in ("", "u") for size in ("tinyint", "smallint", "integer", "bigint", "hugeint")}
 _NUMBERS = {*_INTEGERS, "decimal", "float", "double"}
@@ -61,13 +60,8 @@ def for_column(value: str, given: Any, column: pa.Field) -> str:
     return cast
 
 
-def is_zoned(given: Any) -> bool:
+def _is_zoned(given: Any) -> bool:
     return str(given).startswith("TIMESTAMP") and ("TZ" in str(given) or "ZONE" in str(given))
-
-
-def zoned_type(column: pa.DataType) -> str:
-    """Returns the type that DuckDB gives a column of timestamps with a zone."""
-    return "TIMESTAMPTZ_NS" if column.unit == "ns" and not is_duckdb_1() else "TIMESTAMPTZ"
 
 
 def _types(given: Any, column: pa.DataType) -> tuple[str, str]:
@@ -116,9 +110,9 @@ def _plain_type(given: Any, column: pa.DataType) -> str | None:
     if types.is_floating(column):  # a fraction means the nearest float
         return None if given.id in _INTEGERS else "DOUBLE" if types.is_float64(column) else "FLOAT"
     if types.is_timestamp(column) and column.tz:
-        return None if is_zoned(given) else zoned_type(column)
+        return None if _is_zoned(given) else "TIMESTAMPTZ_NS" if column.unit == "ns" else "TIMESTAMPTZ"
     if types.is_timestamp(column) or types.is_date(column):
-        if is_zoned(given):
+        if _is_zoned(given):
             return "TIMESTAMP_NS" if str(given).endswith("_NS") else "TIMESTAMP"
         return None if is_text or is_timestamp else "DATE"
     if types.is_time(column):

@@ -28,17 +28,6 @@ _PENDING = "tidemark:pending"
 RunWithFrames = Callable[[str, Any, Mapping[str, Any]], "duckdb.DuckDBPyRelation"]
 
 
-def begin_change(source: Source) -> list[Document] | None:
-    """Returns the offsets from which a table's rows must be unchanged, or None while a node runs release 0.10.0."""
-    try:
-        start = source.connection.action("begin_change", name=source.name)
-    except InvalidError as error:
-        if "unknown action" in str(error):
-            return None
-        raise
-    return None if start.get("upgrading") else list(start.get("read_at", ()))
-
-
 def parse_change(statement: Statement, table: Description) -> Clauses:
     """Takes a statement that has a `changed_table`. Its query knows that table only by an alias, so columns lose their schema."""
     statement = statement.with_numbered_parameters()
@@ -68,13 +57,13 @@ class Change:
         self,
         found: Clauses,
         opened: tuple[Description, Source],
-        read_at: list[Document],
         cursor: duckdb.DuckDBPyConnection,
         types_parameters: bool,
         rounds: bool,
     ) -> None:
         self._table, self._source = opened
-        self._read_at = read_at
+        # The offsets from which the table's rows must be unchanged.
+        self._read_at: list[Document] = self._source.connection.action("begin_change", name=self._source.name).get("read_at", [])
         schema = readable_schema(self._table.schema)
         types = (str(kind) for kind in cursor.from_arrow(schema.empty_table()).types)
         names = {name: kind.replace("FLOAT", "REAL", kind.startswith("FLOAT")) for name, kind in zip(schema.names, types, strict=True)}

@@ -1,7 +1,4 @@
-"""Computes the rows of a plain INSERT and of CREATE TABLE AS. The server checks and stores them.
-
-DELETE is here only for a cluster that has a node of release 0.10.0. Otherwise it is a `Change`.
-"""
+"""Computes the rows of a plain INSERT and of CREATE TABLE AS. The server checks and stores them."""
 
 import json
 from collections.abc import Callable, Sequence
@@ -16,13 +13,14 @@ from tidemark._client.errors import AbortedError, Error, InvalidError, Unavailab
 from tidemark._client.quoting import quote_name
 from tidemark._client.warnings import warn_of
 from tidemark._engine.result import Rows, rows_of
-from tidemark._engine.syntax.target import CREATE, INSERT, VIEW_COMMANDS, Target
+from tidemark._engine.syntax.target import CREATE, VIEW_COMMANDS, Target
 
 from .casts import TextColumn, assigned, text_columns_of
-from .filter import Run, filter_of
 
 if TYPE_CHECKING:
     import duckdb
+
+Run = Callable[[str, Any], "duckdb.DuckDBPyRelation"]
 
 
 class Write:
@@ -42,7 +40,6 @@ class Write:
         self._table = table
         self._reads_table = reads_table
         self.text_columns: Sequence[TextColumn] = ()
-        self.upserts = False  # the server is told that an INSERT may overwrite rows
 
     def compute(self, run: Run, parameters: Any) -> tuple[Document, Rows]:
         """Returns the request to the server, and its rows. run gives the result of a query with parameters."""
@@ -59,23 +56,12 @@ class Write:
             return request, self._created(run(self.query(), parameters))
         table = self._table
         request["table_id"] = table.id
-        if self.command == INSERT:
-            request |= {"upserts": True} if self.upserts else {}
-            schema, batches = rows_of(self._inserted(run(self.query(), parameters), table))
-            if self._reads_table(self._target.rest):  # a scan that begins late would find the new rows
-                batches = iter(list(batches))
-            return request, (schema, batches)
-        source = ".".join(map(quote_name, table.path))
-        if self._target.alias:
-            source += f" AS {quote_name(self._target.alias)}"
-        matching = f"FROM {source} WHERE ({self._target.rest}\n)"
-        if table.primary_key:
-            keys = list(dict.fromkeys(filter(None, [*table.primary_key, table.options.get("version_column")])))
-            found = run(f"SELECT {', '.join(map(quote_name, keys))} {matching}", parameters)
-            return request, rows_of(self._as_columns(found, table, [table.schema.field(key) for key in keys]))
-        run(f"SELECT 1 {matching} LIMIT 0", parameters)  # for its errors
-        request["where"], values = filter_of(matching, table, run, parameters)
-        return request, values
+        if self._target.replaces:
+            request["upserts"] = True
+        schema, batches = rows_of(self._inserted(run(self.query(), parameters), table))
+        if self._reads_table(self._target.rest):  # a scan that begins late would find the new rows
+            batches = iter(list(batches))
+        return request, (schema, batches)
 
     def query(self) -> str:
         """The parentheses keep any other statement from running."""
@@ -102,9 +88,6 @@ class Write:
         fields = [field_of(table, name) for name in names]
         if len({field.name for field in fields}) < len(fields):
             raise InvalidError(f"the columns ({', '.join(names)}) name one twice")
-        return self._as_columns(relation, table, fields)
-
-    def _as_columns(self, relation: duckdb.DuckDBPyRelation, table: Description, fields: list[pa.Field]) -> duckdb.DuckDBPyRelation:
         sources = text_columns_of(relation.columns, self.text_columns)
         columns = enumerate(zip(relation.types, sources, fields, strict=True), 1)
         values = (f"{assigned(f'#{at}', kind, source, table, field)} AS {quote_name(field.name)}" for at, (kind, source, field) in columns)

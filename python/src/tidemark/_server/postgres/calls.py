@@ -102,7 +102,7 @@ def _with_constant(tree: Tree, node: Node, name: str, pattern: Node, template: C
 
 def expand_series(tree: Tree, session: Session) -> None:
     """In FROM, the alias of a series or an array also names its column. DuckDB would take it for the whole row."""
-    for table in map(tree.parent, tree.calls("generate_series", "unnest") if session.is_strict and session.can_change else ()):
+    for table in map(tree.parent, tree.calls("generate_series", "unnest") if session.is_strict else ()):
         if table.type == "TABLE_FUNCTION" and table.alias and not table.column_aliases:
             tree.will_change(table)
             table["column_name_alias"] = [table.alias]

@@ -180,7 +180,7 @@ class _CatalogRules:
         is_vector = bool(operands) and operands[0].column in ("indkey", "indoption")  # which begin at 0
         if is_vector and node.type in ("ARRAY_EXTRACT", "ARRAY_SLICE"):
             for index in operands[1:3]:
-                if index.function != "list_value" and index.get("value", {}).get("type", {}).get("id") != "LIST":
+                if index.function != "list_value":
                     tree.replace(index, "1 + $1", index)  # a bound that is left out is an empty list
         elif is_vector and node.function == "generate_subscripts":
             tree.replace(node, "$1 - 1", node)

@@ -5,7 +5,6 @@ import re
 from tidemark._engine.syntax.lineage import Lineage
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, is_untyped, sql_of
-from tidemark._engine.types import is_duckdb_1
 from tidemark._server.formulas import Formula
 
 from .corrections import is_written, keep_written
@@ -23,7 +22,7 @@ _KEEPS_KIND = {"+", "-", "*", "%", "mod", "abs", "round", "trunc", "floor", "cei
 
 
 def divide_integers(tree: Tree, session: Session) -> None:
-    has_percentile = session.corrects_calls and session.can_change and tree.calls("quantile_cont")
+    has_percentile = session.corrects_calls and tree.calls("quantile_cont")
     if session.follows_postgres and (session.stores_result or _divisions(tree) or has_percentile):
         _Retyping(tree, session).apply()
     elif divisions := _divisions(tree):
@@ -40,8 +39,8 @@ def divide_integers(tree: Tree, session: Session) -> None:
 
 
 def refuse_zero_divisors(tree: Tree, session: Session) -> None:
-    """DuckDB would give infinity or NaN for floats and decimals, and version 1 a null for integers."""
-    for node in tree.calls("/", "//", "%", "mod") if session.is_strict and session.can_change else ():
+    """DuckDB would give infinity or NaN for floats and decimals."""
+    for node in tree.calls("/", "//", "%", "mod") if session.is_strict else ():
         if is_written(node) and len(node.arguments) == 2 and _may_be_zero(node.arguments[1]):
             dividend, divisor = node.arguments
             is_number = "CAST($1 AS VARCHAR) NOT IN ('nan', '-nan')"  # PostgreSQL divides null and NaN by zero
@@ -75,8 +74,6 @@ class _Retyping:
         self._done: dict[int, Node] = {}  # the calls that have got a cast
 
     def apply(self) -> None:
-        if self._session.is_strict and is_duckdb_1() and self._calls("sum") and "ordinality" in self._tree.statement.words:
-            self._tree.lacks_types = True  # it shows no plan of such a query
         self._cast_date_parts()
         self._cast_counts()
         self._cast_percentiles()
@@ -139,7 +136,7 @@ class _Retyping:
 
     def _cast_series(self) -> bool:
         """DuckDB's are always of bigint."""
-        if not (self._session.is_strict and self._session.can_change and self._has_sums_or_stores()):
+        if not (self._session.is_strict and self._has_sums_or_stores()):
             return False
         tree = self._tree
         calls = self._calls("generate_series")

@@ -8,7 +8,7 @@ from tidemark._engine.checks.constants import _decimals
 from tidemark._engine.syntax.lineage import Stored
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, is_untyped, type_of_cast
-from tidemark._engine.types import MAX_DIGITS, is_duckdb_1
+from tidemark._engine.types import MAX_DIGITS
 
 from .constants import BYTES, CONVERTED, HEX_BYTES, constant, elements, exact_number
 from .numbers import DECIMAL, WHOLE_NUMBERS
@@ -50,8 +50,6 @@ def _in_array(tree: Tree, session: Session, node: Node) -> None:
         tree.replace(node, f"$1 IN ({values or 'SELECT NULL WHERE false'})", node.child)
     elif items:  # a scan takes these as its filter, and nothing from a subquery
         tree.replace(node, f"$1 IN ({', '.join(items)})", node.child, *operands)
-    elif is_duckdb_1() and tree.filtered_by(node).join_type not in ("", "INNER"):  # which refuses the subquery
-        tree.replace(node, "list_contains($2, $1)", node.child, array)
 
 
 def _constants_of(array: Node) -> tuple[list[str], list[Node]]:
@@ -78,7 +76,7 @@ def type_constants(tree: Tree, session: Session) -> None:
     _constants(tree, [group for group in groups if _may_lose(*group)])
     merged = [(peers, True) for peers, is_merged in columns + groups if is_merged and sum(each.kind != "CONSTANT" for each in peers) > 1]
     unions = [node for node in tree.nodes if node.type == "SET_OPERATION_NODE"]
-    if (merged or unions) and session.can_change and _may_have_several_scales(tree, session):
+    if (merged or unions) and _may_have_several_scales(tree, session):
         lacks_types = tree.lacks_types  # most of these values are no numbers, so unknown types deserve no notice
         for _ in merged:  # a value that has got more decimals may be merged again
             tree.find_nodes()

@@ -70,7 +70,7 @@ def _as_numeric(given: str, is_rounded: bool) -> str:
 
 def print_floats(tree: Tree, session: Session) -> None:
     """DuckDB writes the float 2026 as 2026.0. It matters because date_part gives floats, of which queries make labels and keys."""
-    if not session.follows_postgres or session.objects.has_tables or not session.can_change:
+    if not session.follows_postgres or session.objects.has_tables:
         return
     values = [node.child for node in tree.nodes if is_cast_to_text(node)]
     joining = ("||", "concat", "concat_ws", "quote_literal")

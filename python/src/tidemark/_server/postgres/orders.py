@@ -79,7 +79,7 @@ def count_nulls(tree: Tree, session: Session) -> bool:
             tree.will_change(holder)
             # As a later key, it would miss the rows that DuckDB skips by the first.
             holder.orders.insert(0, order.but(expression=expression(_COUNT, is_null)))
-    for window, is_null in windows.values():  # DuckDB 2 allows no sequence in the order of a window
+    for window, is_null in windows.values():  # DuckDB allows no sequence in the order of a window
         has_null = expression("bool_or($1) OVER ()", is_null).but(partitions=window.partitions)
         tree.replace(window, f"CASE WHEN {_COUNT} THEN $2 END", has_null, window)
     return True

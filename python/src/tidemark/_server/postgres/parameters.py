@@ -35,10 +35,10 @@ class Parameters:
         if "text" in parameter:
             return constant(parameter["text"], parameter["type"])
         if parameter["type"]:
-            return _without_value(parameter["type"])
+            return constant(None, parameter["type"])
         self._uses += 1
         name = f"p{self._uses:07}_{int(identifier)}"
-        return _without_value(self._inferred[name]) if name in self._inferred else f"${name}"
+        return constant(None, self._inferred[name]) if name in self._inferred else f"${name}"
 
     def bind(self, tree: Tree) -> None:
         constants = []
@@ -58,11 +58,6 @@ class Parameters:
             else:
                 constants.append((node, text))
         tree.replace_each(constants)
-
-
-def _without_value(kind: str) -> str:
-    """In DuckDB 1, arithmetic with a null decimal has no type."""
-    return "1::DECIMAL" if kind == "DECIMAL" else constant(None, kind)
 
 
 def number_of(name: str) -> str:

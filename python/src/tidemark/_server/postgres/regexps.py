@@ -62,7 +62,7 @@ def split_at_matches(call: Call) -> None:
     pattern = _extracting(call)
     if pattern and _matches_empty(pattern):
         call.warn(_EMPTY)
-    if pattern == "":  # DuckDB 2 makes no part of an empty text
+    if pattern == "":  # DuckDB makes no part of an empty text
         call.replace("if($1 = '', [''], string_split($1, ''))")
         if call.name.endswith("table"):
             call.replace("unnest($0)")

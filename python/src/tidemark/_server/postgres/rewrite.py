@@ -1,7 +1,6 @@
 """Rewrites a statement of a client of PostgreSQL, in DuckDB's syntax tree. One that needs no change keeps its text."""
 
 import re
-from contextlib import suppress
 from functools import cache
 
 from tidemark._client.errors import InvalidError
@@ -9,8 +8,8 @@ from tidemark._engine.names import in_duckdb_terms
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.parser import parse, unparse
 from tidemark._engine.syntax.statement import _PIVOTS, Statement
-from tidemark._engine.syntax.target import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, DELETE, target_of
-from tidemark._engine.syntax.tree import Tree, is_writable, sql_of
+from tidemark._engine.syntax.target import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, target_of
+from tidemark._engine.syntax.tree import Tree
 
 from . import orders
 from .dialect import needs_objects
@@ -35,11 +34,9 @@ def rewrite(text: str, session: Session) -> str:
     if not query:
         return text
     head = text.removesuffix(query)
-    is_delete = target is not None and target.command == DELETE
-    statement = Statement(f"SELECT 1 {head.lstrip()[len(DELETE) :]} ({query}\n)" if is_delete else query)
-    statement = _with_plain_spaces(in_duckdb_terms(statement, session.tables, has_own_catalog=True))
+    statement = _with_plain_spaces(in_duckdb_terms(Statement(query), session.tables, has_own_catalog=True))
     document = parse(statement.text, is_verbose=True)
-    if "$" in statement.words and not is_writable(document):
+    if "$" in statement.words and "statements" not in document:
         bound = with_values(Statement(text), session.parameters.next_use).text
         if bound != text:
             return rewrite(bound, session)
@@ -50,7 +47,7 @@ def rewrite(text: str, session: Session) -> str:
         if is_pivot or document["error_type"] == "too deep":
             reason = "has a PIVOT without IN" if is_pivot else "is nested too deeply"
             inner = _subqueries(statement) if is_pivot else {}
-            if is_delete or needs_objects(statement.replaced(dict.fromkeys(inner, ""))):
+            if needs_objects(statement.replaced(dict.fromkeys(inner, ""))):
                 raise unsupported(f"the statement {reason}, so it cannot be given PostgreSQL's meaning")
             advice = "list its values after IN" if is_pivot else "move a part of it into a view"
             session.notices.add(f"the statement {reason}, so LIKE, numeric and all else may have DuckDB's meaning in it; {advice}")
@@ -65,21 +62,17 @@ def rewrite(text: str, session: Session) -> str:
     creates = target is not None and target.command in (CREATE, CREATE_VIEW, CREATE_PLAIN_VIEW)
     session.names_are_stored = creates or (target is not None and target.by_name)
     session.creates_table = target is not None and target.command == CREATE
-    session.can_change = is_writable(document) or _can_write(tree)
-    session.stores_result = creates and session.can_change and not session.keeps_result_types
-    if creates and session.follows_postgres and not session.can_change:
-        session.notices.add("the numbers of this query keep DuckDB's types, because it has a join in parentheses; write that as a subquery")
+    session.stores_result = creates and not session.keeps_result_types
     run_passes(tree, session)
     if tree.lacks_types:
         session.notices.add(
             "the types in this statement are not known, so its numbers and times may have DuckDB's meaning; move a part of it into a view"
         )
     if tree.is_changed:
-        text = _text_of(tree, head, is_delete)
+        text = _text_of(tree, head)
     if session.open_orders and not session.objects.has_tables:  # a query of the catalog gets no notice
-        with suppress(InvalidError):  # DuckDB 1 cannot write every join again
-            if session.may_count_nulls and not head and orders.count_nulls(tree, session):
-                session.counting_text = tree.text() if tree.is_changed else text
+        if session.may_count_nulls and not head and orders.count_nulls(tree, session):
+            session.counting_text = tree.text() if tree.is_changed else text
         if not session.counting_text:
             session.follows(orders.DIFFERENCE)
     return text
@@ -100,17 +93,7 @@ def _tree_of(statement: Statement, document: Node, session: Session) -> Tree:
     return tree
 
 
-def _can_write(tree: Tree) -> bool:
-    try:
-        tree.text()
-    except InvalidError:
-        return False
-    return True
-
-
-def _text_of(tree: Tree, head: str, is_delete: bool) -> str:
-    if is_delete:
-        return f"{head} {sql_of(tree.query.where)}"
+def _text_of(tree: Tree, head: str) -> str:
     changed = tree.text()
     if tree.statement.keyword(0) == "values" and (
         rows := re.fullmatch(r"(?s)SELECT \* FROM \((.*)\) AS valueslist", changed)

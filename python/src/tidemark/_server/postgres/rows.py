@@ -2,7 +2,6 @@
 
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.tree import Tree
-from tidemark._engine.types import is_duckdb_1
 
 from .functions import unsupported
 from .session import Session
@@ -23,8 +22,8 @@ def compare_rows(tree: Tree, session: Session) -> None:
         elif kind in ("OPERATOR_IS_NULL", "OPERATOR_IS_NOT_NULL") and (values := node.arguments[0].row_values):
             test = kind.removeprefix("OPERATOR_").replace("_", " ")
             tree.replace(node, " AND ".join(f"${at} {test}" for at in range(1, len(values) + 1)), *values)
-        elif node.subquery_type == "ANY" and node.child.row_values:
-            _row_in_subquery(tree, node)
+        elif node.subquery_type == "ANY" and node.child.row_values and node["comparison_type"] != "COMPARE_EQUAL":
+            raise unsupported("a row can be compared with a subquery only by IN; use EXISTS")
 
 
 def _compare(tree: Tree, node: Node, row: Node, others: list[tuple[str, Node]], joint: str) -> None:
@@ -47,11 +46,3 @@ def _row_comparison(pairs: list[tuple[str, str]], operator: str) -> str:
     if not rest:
         return f"{left} {operator} {right}"
     return f"{left} {operator[0]} {right} OR ({left} = {right} AND ({_row_comparison(rest, operator)}))"
-
-
-def _row_in_subquery(tree: Tree, node: Node) -> None:
-    if node["comparison_type"] != "COMPARE_EQUAL":
-        raise unsupported("a row can be compared with a subquery only by IN; use EXISTS")
-    if is_duckdb_1() and not tree.filtered_by(node):  # which gives null where another column tells the rows apart
-        reason = "DuckDB 1 cannot compare a row with a subquery if either has a null; use EXISTS"
-        tree.replace(node, f"coalesce($1, error('{reason}'))", node)

@@ -13,8 +13,7 @@ from tidemark._client.errors import InvalidError
 from tidemark._engine.checks.texttypes import TextComparisons, TextType
 from tidemark._engine.syntax.lineage import Stored
 from tidemark._engine.syntax.node import Node
-from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, detailed_type_name, is_untyped, sql_of, type_of_cast
-from tidemark._engine.types import is_duckdb_1
+from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, detailed_type_name, is_untyped, type_of_cast
 from tidemark._server.formulas import Formula
 
 from . import regexps, texts, times
@@ -23,7 +22,6 @@ from .corrections import Call, Rule, is_written, whole_number, written_calls
 from .numbers import DECIMAL, SMALL_INTEGERS, WHOLE_NUMBERS
 from .session import Session
 
-_UNCHANGED = "the functions in this query keep DuckDB's meaning, because it has a join in parentheses; write that as a subquery"
 _FROM_THE_END = "a negative position counts from the end here, and lies before the start in PostgreSQL; use right, or count from the length"
 _JSON_COMPARED = "JSON is compared as text here, and by its values in PostgreSQL; read its fields with ->>"
 _FRACTION = r"\.|^[^xX]*[eE]"  # in a text that DuckDB would round to an integer
@@ -253,7 +251,7 @@ def _compare(call: Call) -> None:
 
 
 def _extreme(call: Call) -> None:
-    """DuckDB 2 would take 1 day for more than 100 hours."""
+    """DuckDB would take 1 day for more than 100 hours."""
     _compare(call)
     if "INTERVAL" in call.types and len(call.operands) == 2:
         call.replace(f"if($1 {'>=' if call.name == 'greatest' else '<='} $2 OR $2 IS NULL, $1, $2)")
@@ -280,13 +278,6 @@ def _sha256(call: Call) -> None:
 def _ntile(call: Call) -> None:
     if call.operands[0].kind == "COLUMN_REF":
         call.warn("ntile reads its argument in each row here, and only in the first in PostgreSQL; give it a constant")
-
-
-def _percentile(call: Call) -> None:
-    """DuckDB 1 reverses an order by negating the fraction."""
-    is_descending = any(order.type == "DESCENDING" for order in (call.node.get("order_bys") or Node()).orders)
-    if is_duckdb_1() and is_descending and re.search(r"(?<![\d.])0(\.0*)?(?![\d.])", sql_of(call.operands[0])):
-        call.warn("DuckDB 1 ignores DESC for the percentile 0; use max")
 
 
 def _statistic(call: Call) -> None:
@@ -344,9 +335,7 @@ _RULES = _by_name(
         "date_part": times.extract_part,
         "make_timestamptz": times.make_instant,
         "corr regr_slope": _replacement("nullif($0, CAST('NaN' AS DOUBLE))", 2),  # of values that do not vary
-        "quantile_cont quantile_disc": _percentile,
         "ntile": _ntile,
-        "atanh": _replacement("if($1 = -1, CAST('-Infinity' AS DOUBLE), atanh($1))", 1),  # DuckDB 1 loses the sign
         "pg_typeof": _warning("pg_typeof gives DuckDB's type; use typeof"),
     }
 )
@@ -385,9 +374,7 @@ def correct_calls(tree: Tree, session: Session) -> None:
         session.notices.add(f"{times.MISREAD_TIME}; if it is no time, cast it to text")
     if any(re.match(r"(?is)e'(\\.|[^\\])*?\\u", token.text) and not token.is_name for token in tree.statement.tokens if "\\" in token.text):
         session.notices.add(r"\u in a text is no escape here; write the character itself, or use chr")
-    if not session.can_change and any(call.name != "::" for call in calls):
-        session.notices.add(_UNCHANGED)
-    for call in calls if session.can_change else ():
+    for call in calls:
         _RULES[call.name](call)
 
 
@@ -409,9 +396,6 @@ def correct_typed_calls(tree: Tree, session: Session) -> None:
     has_json = _may_have(tree, session, ".*json.*", _is_json_column) or bool(session.arrows)
     calls = [call for call in written_calls(tree, session) if call.name in _TYPED_RULES and _may_differ(call, has_reals, has_json)]
     calls += [Call(tree, session, Node(), name, operands) for name, operands in session.supplied if name in _TYPED_RULES]
-    if not session.can_change:
-        session.notices.update([_UNCHANGED] if calls else [])
-        return
     type_of = tree.types((each for call in calls for each in call.operands), detailed_type_name)
     changed: dict[int, str] = {}
     for call in calls:

@@ -47,7 +47,6 @@ class Session:
     keeps_result_types: bool = False  # even then, as releases before 0.9.0 did
     keeps_calls: bool = False  # functions and operators have DuckDB's meaning, as in the views of releases before 0.10.0
     keeps_comparisons: bool = False  # of quotients and of types that are stored as text, as in the views of releases before 0.11.0
-    can_change: bool = True  # DuckDB 1 cannot write every join again; the passes that correct only rare cases then do nothing
     notices: set[str] = field(default_factory=set)  # of results that may differ from PostgreSQL's, which the setting refuses
     remarks: set[str] = field(default_factory=set)  # of those that differ only in a float's last digits
     arrays: set[str] = field(default_factory=set)  # the parameters in ANY or ALL, which now stand for one element

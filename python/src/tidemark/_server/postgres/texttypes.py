@@ -44,9 +44,8 @@ def compare_text_types(tree: Tree, session: Session) -> None:
         ]
     if not types:
         return
-    if session.can_change:
-        _handle_padding(session.lineage(tree), types)
-        tree.find_nodes()
+    _handle_padding(session.lineage(tree), types)
+    tree.find_nodes()
     session.notices.update(TextComparisons(session.lineage(tree), types, {}).warnings())
     if any(each.padded for each in types.values()):
         _refuse_mixed_padding(session, session.lineage(tree), types)
@@ -155,7 +154,7 @@ def _collate(session: Session, lineage: Lineage, types: Mapping[Stored, TextType
         if node.function not in ("", "min", "max"):
             session.notices.add(f'{node.function} ignores the collation {key.locale} here; compare with CASE, or add COLLATE "C" to accept that')
             continue
-        if not collation or not session.can_change or node.subquery_type or node.expression.kind == "STAR":
+        if not collation or node.subquery_type or node.expression.kind == "STAR":
             session.notices.add(key.warning)
             continue
         values = _sorted_by(lineage.tree, node) if "null_order" in node else sources[:1]  # which decides for the others

@@ -29,7 +29,7 @@ def respelled(statement: Statement) -> Statement:
         if token.is_name and token.text != word and token.text.isascii() and statement.keyword(at):
             texts.setdefault(at, word)  # tools expect names in lower case, and the tree does not tell which had quotes
         if word in SCHEMAS and after == "." and (before == "as" or earlier == before == ":"):
-            texts |= {at: "", at + 1: ""}  # DuckDB 1 refuses pg_catalog.text
+            texts |= {at: "", at + 1: ""}  # DuckDB refuses pg_catalog.text
         elif (earlier, before, word, after) == ("operator", "(", "pg_catalog", "."):  # and loses this operator
             texts |= dict.fromkeys([*range(at - 2, at + 2), statement.closing(at - 1)], " ")
     return statement.replaced(texts)
@@ -81,7 +81,7 @@ def _opening(statement: Statement, within: int) -> int:
 def with_values(statement: Statement, value: Callable[[str], str | None]) -> Statement:
     """Replaces the parameters for whose names there is a value.
 
-    DuckDB has no tree of a PIVOT without IN, or of a write whose types it is asked for, and DuckDB 1 cannot write every join again.
+    DuckDB has no tree of a PIVOT without IN, or of a write whose types it is asked for.
     """
     texts: dict[int, str] = {}
     for at, name in enumerate(statement.words[1:]):

@@ -1,7 +1,7 @@
 """Writes the SQL that gives the result of DuckDB's avg from a sum and a count.
 
 DuckDB divides the digits of an exact sum by the scaled count, for most types as C's long double. On x86 that rounds the
-quotient to 64 bits before it becomes a double. But DuckDB 2 divides a float copy of the sum if the query has
+quotient to 64 bits before it becomes a double. But DuckDB divides a float copy of the sum if the query has
 no groups, or needs that sum or count anyway. So a query of the same form is tried on values for which these ways differ.
 """
 

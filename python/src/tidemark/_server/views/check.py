@@ -109,10 +109,7 @@ def with_ordered_texts(statement: Statement) -> Statement:
 def check_deterministic(trees: list[Node], columns: set[str]) -> list[str]:
     """Returns notes on what cannot be checked. columns has the names of the tables' columns, in lower case."""
     has_ties = False
-    nodes = list(walk(trees))
-    # DuckDB 1 parses list(x ORDER BY x) as such a pair.
-    sorted_lists = {id(node.arguments[0]) for node in nodes if function_of(node) == "list_sort" and node.arguments}
-    for node in nodes:
+    for node in walk(trees):
         if node.get("sample"):
             raise InvalidError("a view cannot take a sample, which differs each time; filter by hash(key) % n instead")
         if node.kind == "PARAMETER":
@@ -127,9 +124,7 @@ def check_deterministic(trees: list[Node], columns: set[str]) -> list[str]:
             raise InvalidError("the rows of a table have no order, so a view cannot use POSITIONAL JOIN")
         if node.kind == "COLUMN_REF" and (name := ".".join(node.column_names).lower()) not in columns:
             _check_stable(name, name in _CLOCK_COLUMNS | _SESSION_COLUMNS)
-        if node.kind in ("FUNCTION", "WINDOW") and not (
-            function_of(node) == "list" and id(node) in sorted_lists
-        ):
+        if node.kind in ("FUNCTION", "WINDOW"):
             has_ties |= _check_call(node)
         if node.modifiers and not _has_one_row(node):
             has_ties |= _check_modifiers(node.modifiers)

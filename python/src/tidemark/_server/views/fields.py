@@ -90,5 +90,5 @@ def _consumed(session: Session, text: str, trees: list[Node], markers: set[str])
 
 
 def _name(expression: Node) -> str:
-    """Returns that of a bound function, which DuckDB 2 qualifies."""
+    """Returns the name of a bound function, without its schema."""
     return str(expression["qname"]["path"][-1] if "qname" in expression else expression.get("name", ""))

@@ -10,9 +10,8 @@ import duckdb
 import pyarrow as pa
 
 from tidemark._client.connection import Description, Document
-from tidemark._client.errors import InvalidError, NotFoundError
+from tidemark._client.errors import NotFoundError
 from tidemark._client.quoting import quote_name
-from tidemark._client.warnings import warn
 from tidemark._engine.names import in_duckdb_terms
 from tidemark._engine.plainviews import PlainView, PlainViews, columns_among, misfit, query_tree, resolved, types_digest
 from tidemark._engine.result import rows_of
@@ -50,11 +49,7 @@ def qualified(query: str, known: Collection[str], search_path: Sequence[str]) ->
 def with_present_columns(query: str, sources: Sources) -> str:
     tree = query_tree(Statement(query))
     without_later_columns(tree, {name: Table(each.schema, [], hidden=each.hidden_columns) for name, each in sources.items()})
-    try:
-        return tree.text() if tree.is_changed else query
-    except InvalidError:  # DuckDB 1 cannot write some joins again
-        warn("a column that is added to a source of this view can change its rows; name each column with its table")
-        return query
+    return tree.text() if tree.is_changed else query
 
 
 def with_fixed_star(query: str, names: list[str]) -> str:

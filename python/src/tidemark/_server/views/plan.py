@@ -499,8 +499,7 @@ def _whole_column(origin: Node | None) -> str:
 def _bucketed(origin: Node) -> Node | None:
     """Returns the time of which an expression is the start of a bucket."""
     if origin.kind == "CAST":
-        kind = origin["type_expr"]["type_name"] if "type_expr" in origin else origin["cast_type"]["id"]
-        return origin.child if kind.lower() == "date" else None
+        return origin.child if origin["type_expr"]["type_name"].lower() == "date" else None
     given = origin.arguments if function_of(origin) else []
     if len(given) < 2:
         return None

@@ -45,9 +45,7 @@ def _with_moved_sums(tree: Node, moves: dict[str, str]) -> Node:
         if not _is_sum(call):
             return None
         magnitude = _expression(_MAGNITUDE, term=call.arguments[0])
-        terms = call.but(function_name="count")
-        if "qualified_name" in call:
-            terms["qualified_name"] = Node(path=["count"])
+        terms = call.but(function_name="count", qualified_name=Node(path=["count"]))
         magnitudes = rewritten(call, lambda node: magnitude if node is call.arguments[0] else None)
         text = f"coalesce(cast_to_type({moves[meaning(call)]}, result), result)"
         return _expression(text, result=call, magnitude=magnitudes, terms=terms)

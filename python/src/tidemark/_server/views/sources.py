@@ -1,13 +1,11 @@
 """Keeps the hidden columns of other views out of a view's stars, and finds the origins of its columns."""
 
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import asdict, replace
 
 import pyarrow as pa
 
 from tidemark._client.connection import Document
-from tidemark._client.errors import InvalidError
 from tidemark._engine.checks.collations import collated_origins
 from tidemark._engine.checks.hidden import exclude_from_stars, unnamed
 from tidemark._engine.checks.texttypes import text_types
@@ -140,7 +138,6 @@ def _is_quotient(lineage: Lineage, tables: Mapping[str, Table], value: Source) -
     formula = Formula(value, lineage)
     if any(_is_quotient(lineage, tables, each) for each in formula.columns):
         return True
-    with suppress(InvalidError):  # DuckDB 1 cannot write every join again
-        if not {"FLOAT", "DOUBLE"}.isdisjoint(map(lineage.tree.types(formula.terms), formula.terms)):
-            return False
+    if not {"FLOAT", "DOUBLE"}.isdisjoint(map(lineage.tree.types(formula.terms), formula.terms)):
+        return False
     return bool(formula.quotients)

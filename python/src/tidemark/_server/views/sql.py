@@ -51,7 +51,7 @@ class Session:
         return table
 
     def load(self, rows: pa.Table) -> str:
-        """Returns a table with a copy of some rows. DuckDB 1 would push wrong filters into the rows themselves."""
+        """Returns a table with a copy of some rows. DuckDB reads that faster than Arrow, and knows its size."""
         name = self.new_name()
         self.cursor.register(name, rows)
         return self.keep(f"FROM {quote_name(name)}")

@@ -25,6 +25,7 @@ from tidemark._client.connection import Description, Document
 from tidemark._client.errors import InvalidError
 from tidemark._client.quoting import quote_name
 from tidemark._engine.checks.hidden import unnamed
+from tidemark._engine.library import new_database
 from tidemark._engine.names import in_duckdb_terms
 from tidemark._engine.syntax.node import Node, walk
 from tidemark._engine.syntax.parser import parse
@@ -138,8 +139,7 @@ class Translator:
 @contextmanager
 def translator(sources: Sources, written: str) -> Iterator[Translator]:
     """Another user has written the query, so it is planned in a database that can reach nothing."""
-    config = {"threads": 1, "enable_external_access": False, "autoload_known_extensions": False, "python_enable_replacements": False}
-    with duckdb.connect(config=config) as cursor:
+    with new_database(threads=1, enable_external_access=False, autoload_known_extensions=False) as cursor:
         session = Session(cursor)
         session.configure({"TimeZone": "UTC"})
         for name, source in sources.items():
@@ -172,12 +172,11 @@ def _expressions(query: str) -> Sequence[object]:
     document = parse(statement.text, is_verbose=True)
     if not document.query:
         return [query]
-    with suppress(InvalidError):  # DuckDB 1 cannot write every join again
-        document = parse(Tree(statement, document).text(), is_verbose=True)  # which has one spelling for each expression
+    document = parse(Tree(statement, document).text(), is_verbose=True)  # which has one spelling for each expression
     nodes = (node for node in walk(document.query) if node.kind not in ("", "COLUMN_REF", "STAR") or "null_order" in node)
     return list(map(_essence, nodes))
 
 
 def _essence(node: Node) -> str:
-    fields = ("class", "type", "function_name", "null_order", "try_cast", "cast_type", "type_name", "value", "literal")
+    fields = ("class", "type", "function_name", "null_order", "try_cast", "type_name", "literal")
     return re.sub(r'"query_location\w*": \d+', "", json.dumps([node.get(name) for name in fields]))

@@ -27,7 +27,6 @@ from .kept import KeptTables
 # Those that a statement may change. They affect only its own result.
 _OPEN_SETTINGS = ["TimeZone", "Calendar", "schema", "search_path", "integer_division", "ieee_floating_point_ops"]
 _OPEN_SETTINGS += ["default_collation", "default_order", "default_null_order", "preserve_insertion_order"]
-_HAS_OPEN_SETTINGS = duckdb.__version__ != "1.5.0"  # there, all stay locked
 _MAX_SHARED_TABLES = 64  # the server checks each for every statement
 
 
@@ -44,14 +43,13 @@ class WorkerEngine(Engine):
     def lock(self, is_shared: bool) -> None:
         """Forbids changes of the database's settings. Plain queries make none, so a shared one may leave its threads open."""
         cursor = self._cursor()
-        if _HAS_OPEN_SETTINGS:
-            cursor.execute(f"SET GLOBAL allowed_configs = {[*_OPEN_SETTINGS, 'threads'] if is_shared else _OPEN_SETTINGS!r}")
+        cursor.execute(f"SET GLOBAL allowed_configs = {[*_OPEN_SETTINGS, 'threads'] if is_shared else _OPEN_SETTINGS!r}")
         cursor.execute("SET GLOBAL lock_configuration = true")
 
     def choose_threads(self, tables: Tables) -> None:
         """Gives a plain query one thread if its tables are small, since more would only add CPU time."""
         needs_one = bool(tables.small) and tables.small.keys() == tables.opened.keys()
-        if _HAS_OPEN_SETTINGS and needs_one != self._has_one_thread:
+        if needs_one != self._has_one_thread:
             self._cursor().execute("SET GLOBAL threads = 1" if needs_one else "RESET GLOBAL threads")
             self._has_one_thread = needs_one
 

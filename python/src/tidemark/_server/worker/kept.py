@@ -11,7 +11,7 @@ from tidemark._client.errors import Error
 from tidemark._client.quoting import quote_name
 from tidemark._client.scan import Scan, Source
 from tidemark._engine.names import INTERNAL
-from tidemark._engine.types import _has, cut_nanoseconds, readable, select_list
+from tidemark._engine.types import cut_nanoseconds, readable, select_list
 
 MAX_ROWS = 1 << 15
 _MAX_ARROW_BYTES = 4 << 20
@@ -79,11 +79,8 @@ def _count_fields(kind: pa.DataType) -> int:
 
 
 def _read(source: Source) -> pa.Table | None:
-    """Returns None if the rows are too large, or DuckDB would change them: it drops some nanoseconds, and version 1 stores
-    the type null as an integer.
-    """
-    row = pa.struct(source.schema)
-    if _count_fields(row) > _MAX_FIELDS or _has(row, pa.types.is_null):
+    """Returns None if the rows are too large, or DuckDB would drop some of their nanoseconds."""
+    if _count_fields(pa.struct(source.schema)) > _MAX_FIELDS:
         return None
     batches = []
     size = 0

@@ -13,7 +13,7 @@ from tidemark._engine.result import Rows, rows_of
 from tidemark._engine.syntax.statement import Statement
 from tidemark._engine.syntax.target import CREATE_PLAIN_VIEW, Target, resolve, target_of
 from tidemark._engine.tables import full_name
-from tidemark._engine.write.filter import Run
+from tidemark._engine.write.insert import Run
 from tidemark._engine.write.view import with_column_names, with_quoted_at
 
 POSTGRES_TYPE = "tidemark:postgres"

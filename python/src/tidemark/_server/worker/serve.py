@@ -24,6 +24,7 @@ from tidemark._client.database import Database
 from tidemark._client.warnings import ResultWarning
 from tidemark._engine.engine import Engine
 from tidemark._engine.lake.lakes import Lakes
+from tidemark._engine.library import OLDEST_DUCKDB
 from tidemark._engine.plainviews import PlainViews
 from tidemark._engine.syntax.parser import serialize_both
 from tidemark._engine.syntax.statement import Statement
@@ -41,7 +42,7 @@ _RETRY_SECONDS = 20.0
 _SHARING_SECONDS = 120.0  # without a statement, after which the memory of the shared database is freed
 _INTERPRETER_BYTES = 128 << 20
 _KEPT_SHARE = 32  # the part of a worker's memory that copies of tables may take, and files of lakes as much again
-_OLDEST = ((duckdb, (1, 5)), (pa, (21, 0)))
+_OLDEST = ((duckdb, OLDEST_DUCKDB), (pa, 21))
 
 # DuckDB keeps only the text of an exception that is raised while it scans a table.
 _WRAPPED = re.compile(rf"\b({'|'.join(kind.__name__ for kind in errors.Error.__subclasses__())}): (.+)")
@@ -74,8 +75,8 @@ class _NodeConnection(Connection):
 class Worker:
     def __init__(self, socket: str, memory: int, replies: BinaryIO) -> None:
         for module, oldest in _OLDEST:
-            if tuple(map(int, module.__version__.split(".")[:2])) < oldest:
-                sys.exit(f"{module.__name__} {module.__version__} is too old")
+            if int(module.__version__.partition(".")[0]) < oldest:
+                sys.exit(f"it has {module.__name__} {module.__version__}, and version {oldest} or later is needed")
         connection = _NodeConnection(socket)
         self._database = Database(connection, False)
         self._lakes = Lakes(connection, memory // _KEPT_SHARE)
@@ -281,8 +282,6 @@ def _described(error: Exception) -> dict[str, str]:
     if wrapped and "tidemark/_" in text:
         kind, message = wrapped[-1]
         return {"kind": kind, "message": message}
-    if text.startswith("INTERRUPT Error"):  # DuckDB 1.5 sometimes reports a failed thread so
-        return {"kind": "AbortedError", "message": "the statement failed, and DuckDB lost the reason; run it again"}
     text = text.replace("db.tables() lists", "SHOW TABLES lists")
     missing = isinstance(error, duckdb.CatalogException) and "Table with name" in text
     return {"kind": "NotFoundError" if missing else "InvalidError", "message": text}
