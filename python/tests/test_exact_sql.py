@@ -107,7 +107,7 @@ class ExactSQLTest(ServerTest):
             with self.subTest(condition), tidemark.connect() as db:
                 found = db.sql(f"select table_name from information_schema.columns c where {condition} order by 1").fetchall()
                 self.assertEqual(found, [(name,)] if condition in narrow else [(name,), (other,)])
-                self.assertEqual(f"default.{other}" in db._engine._attached, condition in wide)
+                self.assertEqual(f"default.{other}" in db._engine.attached_tables(), condition in wide)
 
     def test_the_catalog_lists_each_table_once_and_nothing_internal(self) -> None:
         self.db.write(self.name, {"id": [1], "name": ["Ana"]})

@@ -178,7 +178,7 @@ class CorrectedCalls(unittest.TestCase):
 
     def test_a_view_that_is_deployed_again_keeps_its_meaning_if_it_has_totals_of_expired_rows(self) -> None:
         written = "select upper(name) as u, sum(n) as n from s.t group by 1"
-        database = mock.Mock(_sql_tables=lambda _: ["s.t"], _plain_views=lambda _: {})
+        database = mock.Mock(list_tables=lambda: ["s.t"], list_views=lambda _: {})
         request = {"query": written, "written": written, "dialect": ON | {"corrects_calls": True}}
         expired = {"inherited_columns": {"s.t": ["n", "name"]}, "program": dataclasses.asdict(program(written, MONEY))}
         for given, is_kept in (request, False), (request | expired, True):

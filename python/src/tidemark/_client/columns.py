@@ -35,7 +35,7 @@ def from_values(values: Any, kind: pa.DataType | None) -> Any:
             raise
         return pa.array([value.bytes if isinstance(value, uuid.UUID) else value for value in values]).cast(pa.uuid())
     finer = _in_nanoseconds(inferred.type)
-    return pa.array(values, finer) if finer != inferred.type and any(map(_has_nanoseconds, values)) else inferred
+    return pa.array(values, finer) if finer != inferred.type and any(map(has_nanoseconds, values)) else inferred
 
 
 def _in_nanoseconds(kind: pa.DataType) -> pa.DataType:
@@ -50,10 +50,10 @@ def _in_nanoseconds(kind: pa.DataType) -> pa.DataType:
     return kind
 
 
-def _has_nanoseconds(value: Any) -> bool:
+def has_nanoseconds(value: Any) -> bool:
     """pyarrow infers microseconds also for the times of pandas, and drops the rest."""
     if isinstance(value, dict | list | tuple):
-        return any(map(_has_nanoseconds, value.values() if isinstance(value, dict) else value))
+        return any(map(has_nanoseconds, value.values() if isinstance(value, dict) else value))
     return bool(getattr(value, "nanosecond", 0) > 0 or getattr(value, "nanoseconds", 0) > 0)
 
 

@@ -64,7 +64,7 @@ def encode_schema(schema: pa.Schema) -> str:
     return base64.b64encode(schema.serialize()).decode()
 
 
-def _decode_schema(encoded: str) -> pa.Schema:
+def decode_schema(encoded: str) -> pa.Schema:
     """Gives columns the extension types, such as UUID, that they have in reads. A description only names them."""
     kept, active = b"tidemark:extension:", b"ARROW:extension:"
     serialized = base64.b64decode(encoded)
@@ -227,7 +227,7 @@ class Connection:
                 self._clients[address] = (seconds, self._connect(address, seconds))
             return self._clients[address][1]
 
-    def _probe(self, address: str) -> None:
+    def probe(self, address: str) -> None:
         """Raises UnavailableError if one of several nodes is not responsive.
 
         A hung node accepts a connection and never completes it, for which a call would wait 10 s.
@@ -245,7 +245,7 @@ class Connection:
 
     def _answers(self, address: str) -> bool:
         try:
-            self._probe(address)
+            self.probe(address)
         except UnavailableError:
             return False
         return True
@@ -267,7 +267,7 @@ class Connection:
     def on_node(self, address: str, call: Callable[[flight.FlightClient], T]) -> T:
         """Makes one attempt at the node that the cluster names as a leader."""
         try:
-            self._probe(address)
+            self.probe(address)
         except UnavailableError:
             if time.monotonic() - self._unanswered.setdefault(address, time.monotonic()) < _UNPROBED_AFTER_SECONDS:
                 raise
@@ -407,7 +407,7 @@ class Connection:
     def description_of(self, table: Document) -> Description:
         """Also learns the nodes that lead its buckets."""
         self.learn_leaders(table["buckets"])
-        schema = _decode_schema(table["schemas"][-1])
+        schema = decode_schema(table["schemas"][-1])
         schema_id = len(table["schemas"]) - 1
         return Description(
             name=table["name"],

@@ -5,9 +5,7 @@ import os
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from datetime import datetime, timedelta
-from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self
@@ -15,19 +13,18 @@ from typing import TYPE_CHECKING, Any, Self
 import pyarrow as pa
 from pyarrow import flight
 
-from . import rebuild as _rebuild
+from . import rebuild
 from .capture import Captures
-from .columns import convert, from_values, without_float16
-from .connection import Connection, Description, Document, command, encode_schema, refuse_outdated
+from .connection import Connection, Description, Document, encode_schema, refuse_outdated
 from .draft import check_first_rows, checked
-from .errors import AbortedError, AlreadyExistsError, InvalidError, NotFoundError, UnavailableError
+from .errors import AlreadyExistsError, InvalidError, NotFoundError, UnavailableError
 from .follow import Follower
-from .frames import check_defaults, gather, to_reader
-from .optional import is_instance
+from .frames import check_defaults, to_reader
+from .keys import key_reader, lookup, warn_of_read
 from .options import check_options, encode_create_options, encode_options
 from .progress import Progress, is_interactive
 from .rebuild import Rebuild, RebuildCheck
-from .scan import Source, names_of
+from .scan import names_of, table_source
 from .views import Views
 from .warnings import warn
 from .write import Writer, WriterPool
@@ -37,14 +34,11 @@ if TYPE_CHECKING:
     import duckdb
 
     from tidemark._engine.engine import Engine
-    from tidemark._engine.plainviews import PlainViews
-    from tidemark._engine.tables import Tables
 
     from .table import Table
 
 _CONNECT_SECONDS = 20.0
 _ALTER_SECONDS = 3600.0  # a finer time unit takes a scan of the table
-_LOOKUP_BYTES = 1 << 20
 
 
 def connect(
@@ -121,20 +115,10 @@ class Database:
 
     @property
     def _engine(self) -> Engine:
-        from tidemark._engine.engine import Engine
-        from tidemark._engine.lake.lakes import Lakes
-        from tidemark._engine.write.insert import store
+        from tidemark._engine.engine import engine_for
 
         with self._engine_lock:
-            self._started_engine = self._started_engine or Engine(
-                self._sql_tables,
-                self._plain_views,
-                self._find_tables,
-                self._open,
-                self._translated_views,
-                Lakes(self._connection),
-                store=partial(store, self._connection),
-            )
+            self._started_engine = self._started_engine or engine_for(self._connection, self._progress)
             return self._started_engine
 
     def close(self) -> None:
@@ -172,7 +156,7 @@ class Database:
         selection: Document = {"changes": True} if changes else {}
         selection |= _bound(start, "offset", "timestamp") | _bound(end, "to", "to_timestamp")
         description = self._describe(name)
-        table = Table(self._source(description, selection), description.options)
+        table = Table(table_source(self._connection, description, selection, self._progress), description.options)
         if where is not None:
             table = table.filter(where)
         return table if columns is None else table.select(*names_of(columns))
@@ -232,12 +216,12 @@ class Database:
         table = self._keyed(name)
         if len(key) != len(table.primary_key):
             raise InvalidError(f"the key of {table.name} is ({', '.join(table.primary_key)}); lookup() takes a prefix")
-        rows = self._lookup(table, [key]).to_pylist()
+        rows = lookup(self._connection, table, [key]).to_pylist()
         return dict(rows[0]) if rows else None
 
     def lookup(self, name: str, keys: Any) -> pa.Table:
         """Returns the rows of many keys: a list of values or tuples, or a frame. They may lack the key's last columns."""
-        return self._lookup(self._keyed(name), keys)
+        return lookup(self._connection, self._keyed(name), keys)
 
     def delete(self, name: str, keys: Any) -> int:
         """Deletes by primary key: one value or tuple, a list of them, or a frame. Returns the number of keys."""
@@ -245,7 +229,7 @@ class Database:
         for message in table.delete_warnings:
             warn(message)
         progress = Progress(f"deleting from {table.name}", None, self._progress)
-        return Writer(self._connection, self._writers, True, progress).write(table, _key_reader(table, keys))
+        return Writer(self._connection, self._writers, True, progress).write(table, key_reader(table, keys))
 
     def follow(
         self,
@@ -268,7 +252,7 @@ class Database:
             table = self._connection.describe_whole(name)
         if not self._connection.stale_reads:
             refuse_outdated(table)
-        _warn_of_read(table, selection["columns"])
+        warn_of_read(table, selection["columns"])
         return Follower(self._connection, table, selection, start, timeout)
 
     def databases(self) -> list[str]:
@@ -278,57 +262,6 @@ class Database:
         """Returns the tables that the user may describe. Topics are listed only for the database "kafka"."""
         names = self._connection.action("list_tables", database=database)["names"]
         return [name.removeprefix("default.") for name in names]
-
-    def _sql_tables(self, database: str | None) -> list[str]:
-        """Leaves out the captured tables whose source was dropped, and the tables that the server has made for itself."""
-        listed = self._connection.action("list_tables", database=database)
-        hidden = {*listed.get("source_dropped", ()), *listed.get("internal", ())}
-        return [name.removeprefix("default.") for name in listed["names"] if name not in hidden]
-
-    def _plain_views(self, names: set[str] | None) -> PlainViews:
-        """Returns those with some names in lower case and without a database, and the views that they read. None asks for all."""
-        from tidemark._engine.plainviews import views_of
-
-        if names is not None and not names:
-            return {}
-        return views_of(self._connection.action("list_plain_views", names=names and sorted(names))["views"])
-
-    def _translated_views(self, views: PlainViews, describe: Callable[[str], Description]) -> PlainViews:
-        """Has a SQL worker of the server translate some plain views. Their sources must still have the types that describe gives."""
-        from tidemark._engine.plainviews import views_of
-
-        schemas = {source: describe(source).schema for view in views.values() for source in view.sources if source not in views}
-        try:
-            current = views_of(self._connection.action("translate_plain_views", names=list(views))["views"])
-        except InvalidError as error:
-            if "no_sql" not in error.reasons:
-                raise
-            warn(f"the views {', '.join(views)} could not be checked against their written queries: {error}")
-            return views
-        if any(name not in current or current[name].sources != view.sources for name, view in views.items()):
-            raise AbortedError("a view was replaced while the statement began; run it again")
-        for source, schema in schemas.items():
-            if self._connection.describe(source).schema != schema:
-                raise AbortedError(f"the columns of {source} changed while the statement began; run it again")
-        return {name: current[name] for name in views}
-
-    def _find_tables(self, names: set[str], check: list[str], small_rows: int | None = None) -> Tables:
-        from tidemark._engine.plainviews import views_of
-        from tidemark._engine.tables import Tables
-
-        found = self._connection.brief_action("find_tables", quiet=True, names=sorted(names), check=check, small_rows=small_rows)
-        described = {table["name"].removeprefix("default."): table for table in found.get("described", ())}
-        views = views_of(found.get("plain_views", ()))
-        return Tables(
-            names=[name.removeprefix("default.") for name in found["names"]],
-            asked=names | {source.partition(".")[2].lower() for view in views.values() for source in view.sources},
-            views=views,
-            checked=set(check),
-            opened={name: self._for_sql(self._connection.description_of(table)) for name, table in described.items()},
-            captured=found.get("captured", {}) | {"result_warnings": found.get("result_warnings", ())},
-            small={name: table["small"] for name, table in described.items() if "small" in table},
-            fingerprint=found.get("fingerprint"),
-        )
 
     def create_database(self, name: str) -> None:
         self._connection.action_once("create_database", name=name)
@@ -374,21 +307,21 @@ class Database:
         the order of the column keep_by if that is given.
         Raises RebuildStoppedError if a value would change or rows would merge. The server goes on if this call ends.
         """
-        request = _rebuild.request(name, changes) | _rebuild.keeping_old(keep_old)
+        request = rebuild.request(name, changes) | rebuild.keeping_old(keep_old)
         started = self._connection.action_once("rebuild_table", **request)
-        return _rebuild.wait_for(self._connection, started, self._progress) if wait else _rebuild.state_of(started)
+        return rebuild.wait_for(self._connection, started, self._progress) if wait else rebuild.state_of(started)
 
     def check_rebuild(self, name: str, **changes: Any) -> RebuildCheck:
         """Reads all rows to say whether rebuild_table would stop, and how much space it needs. Changes nothing."""
-        return _rebuild.check(self._connection, _rebuild.request(name, changes))
+        return rebuild.check(self._connection, rebuild.request(name, changes))
 
     def rebuild_status(self, name: str) -> Rebuild:
         """Returns the state of a table's latest rebuild."""
-        return _rebuild.state_of(self._connection.action("describe_rebuild", name=name))
+        return rebuild.state_of(self._connection.action("describe_rebuild", name=name))
 
     def cancel_rebuild(self, name: str) -> Rebuild:
         """Ends a running rebuild, and leaves the table as it was."""
-        return _rebuild.state_of(self._connection.action_once("cancel_rebuild", name=name))
+        return rebuild.state_of(self._connection.action_once("cancel_rebuild", name=name))
 
     @property
     def captures(self) -> Captures:
@@ -433,21 +366,6 @@ class Database:
             raise InvalidError(f"table {table.name} has no primary key; find its rows with db.table(where=...)")
         return table
 
-    def _open(self, name: str) -> tuple[Description, Source]:
-        return self._for_sql(self._connection.describe(name))
-
-    def _for_sql(self, table: Description) -> tuple[Description, Source]:
-        schema = pa.schema(map(without_float16, table.schema), table.schema.metadata)
-        widened = frozenset(f.name for f, stored in zip(schema, table.schema, strict=True) if f != stored)
-        return table, replace(self._source(table, {}), schema=schema, widened=widened, quiet=True)
-
-    def _source(self, table: Description, selection: Document) -> Source:
-        schema = table.schema
-        if selection.get("changes"):
-            schema = schema.append(pa.field("_change", pa.string(), nullable=False))
-        keyed = bool(table.primary_key)
-        return Source(self._connection, table.name, schema, None, selection, self._progress, keyed, described=schema)
-
     def _create_for(self, name: str, schema: pa.Schema, options: Document) -> Description:
         connection = self._connection
 
@@ -462,53 +380,8 @@ class Database:
             connection.retrying(lambda: connection.on_any_node(put_nothing))
         return connection.describe(name)
 
-    def _lookup(self, table: Description, keys: Any, quiet: bool = False) -> pa.Table:
-        if not (quiet or self._connection.stale_reads):  # pyarrow loses the reason of the server's refusal in an exchange
-            refuse_outdated(table)
-        _warn_of_read(table, None)
-        descriptor = command(op="lookup", path=table.path)
-        found = [
-            self._connection.exchange(descriptor, part.combine_chunks().to_batches()[0], quiet)
-            for part in gather(_key_reader(table, keys), _LOOKUP_BYTES)
-        ]
-        return pa.concat_tables(found) if found else table.schema.empty_table()
-
-
-def _warn_of_read(table: Description, columns: Sequence[str] | None) -> None:
-    read = (each for each in table.read_warnings if columns is None or "column" not in each or each["column"] in columns)
-    for message in dict.fromkeys(each["message"] for each in read):
-        warn(message)
-
 
 def _bound(value: int | datetime | None, offset_field: str, time_field: str) -> Document:
     if isinstance(value, datetime):
         return {time_field: int(value.timestamp() * 1000)}
     return {} if value is None else {offset_field: value}
-
-
-def _key_reader(table: Description, keys: Any) -> pa.RecordBatchReader:
-    """Returns keys as the first columns of the primary key."""
-    is_records = isinstance(keys, list) and bool(keys) and isinstance(keys[0], Mapping)
-    is_frame = isinstance(keys, Mapping) or (hasattr(keys, "__arrow_c_stream__") and hasattr(keys, "columns"))
-    is_table = is_instance(keys, f"{__package__}.table", "Table")
-    if is_records or is_frame or is_table or isinstance(keys, pa.RecordBatchReader):
-        reader, _ = to_reader(keys, table.schema, lambda column: True, index=True)
-        needed = [*table.primary_key, table.options.get("version_column")]
-        names = [name for name in reader.schema.names if name in needed]
-        if not names:
-            raise InvalidError(f"the keys lack the columns ({', '.join(table.primary_key)})")
-        schema = pa.schema([reader.schema.field(name) for name in names])
-        return pa.RecordBatchReader.from_batches(schema, (batch.select(names) for batch in reader))
-    is_single = isinstance(keys, str | bytes | tuple) or not hasattr(keys, "__iter__")
-    rows = [key if isinstance(key, tuple) else (key,) for key in ([keys] if is_single else keys)]
-    widths = {len(row) for row in rows}
-    if len(widths) > 1 or not widths <= set(range(1, len(table.primary_key) + 1)):
-        raise InvalidError(f"a key of {table.name} is ({', '.join(table.primary_key)}); pass several in a list")
-    columns = {}
-    for name, values in zip(table.primary_key, zip(*rows, strict=True), strict=False):
-        field = table.schema.field(name)
-        try:
-            columns[name] = convert(from_values(values, field.type), field)
-        except (pa.ArrowException, OverflowError) as error:
-            raise InvalidError(f"a key does not fit the column {name} of type {field.type}: {error}") from None
-    return pa.table(columns).to_reader()

@@ -12,7 +12,7 @@ import pyarrow as pa
 from pyarrow import flight
 
 from .columns import is_exact_cast
-from .connection import Connection, Document, command, encode
+from .connection import Connection, Description, Document, command, encode
 from .errors import AbortedError, InvalidError, UnavailableError, translated
 from .lazy import pc
 from .progress import Progress
@@ -47,6 +47,14 @@ class Source:
     widened: frozenset[str] = frozenset()  # stored in narrower types, to which the server would round a filter's values
     quiet: bool = False  # its reads neither warn nor refuse an outdated table, since their statement does
     inspectors: Sequence[Callable[[pa.RecordBatch], None]] = ()  # are shown each batch that DuckDB gets
+
+
+def table_source(connection: Connection, table: Description, selection: Document, progress: bool) -> Source:
+    """Returns the source of a whole table, or of what a selection chooses."""
+    schema = table.schema
+    if selection.get("changes"):
+        schema = schema.append(pa.field("_change", pa.string(), nullable=False))
+    return Source(connection, table.name, schema, None, selection, progress, bool(table.primary_key), described=schema)
 
 
 def names_of(columns: Sequence[str]) -> list[str]:
@@ -216,6 +224,48 @@ class PositionScan(Scan):
 
     def count_rows(self) -> int:
         return sum(batch.num_rows for batch in self.to_batches())
+
+
+class CountedScan(Scan):
+    """Has a given number of rows if they are only counted."""
+
+    def __init__(self, source: Source, columns: Sequence[str], filter: pc.Expression | None, count: int) -> None:
+        super().__init__(source, columns, filter)
+        self._count = count
+
+    def count_rows(self) -> int:
+        return self._count if self._filter is None else super().count_rows()
+
+
+class RangeScan(Scan):
+    """Reads given ranges instead of the newest."""
+
+    def __init__(
+        self,
+        source: Source,
+        columns: Sequence[str],
+        filter: pc.Expression | None,
+        ranges: list[flight.FlightEndpoint],
+        count: int,
+    ) -> None:
+        super().__init__(source, columns, filter)
+        self._ranges = ranges
+        self._count = count
+
+    def count_rows(self) -> int:
+        if self._count >= 0 and self._filter is None:
+            return self._count
+        return sum(batch.num_rows for batch in self.to_batches())
+
+    def _endpoints(self, columns: list[str], where: str | None, limit: int | None) -> tuple[list[Any], int]:
+        if where is not None:
+            super()._endpoints(columns, where, limit)  # which refuses a filter while the client can still apply it
+
+        def narrowed(whole: flight.FlightEndpoint) -> flight.FlightEndpoint:
+            ticket = json.loads(whole.ticket.ticket) | {"columns": columns, "filter": where}
+            return flight.FlightEndpoint(encode(ticket), whole.locations)
+
+        return [narrowed(endpoint) for endpoint in self._ranges], -1
 
 
 @dataclass(frozen=True)

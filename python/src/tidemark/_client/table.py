@@ -125,3 +125,8 @@ class Table(ds.FileSystemDataset):
             lines.append("where " + self._source.where.replace("\n", ""))
         lines.append(", ".join(f"{key}={value!r}" for key, value in self.options.items()))
         return "\n".join(lines)
+
+
+def source_of(table: Table) -> Source:
+    """Is for the SQL engine. An attribute would be a public name."""
+    return table._source

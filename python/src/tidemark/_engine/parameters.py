@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
-from tidemark._client.columns import _has_nanoseconds, from_values, without_float16
+from tidemark._client.columns import from_values, has_nanoseconds, without_float16
 from tidemark._client.errors import InvalidError
 
 from .types import MAX_DIGITS, cut_nanoseconds, readable_field
@@ -37,7 +37,7 @@ def _exact(cursor: duckdb.DuckDBPyConnection, value: Any, report_cut: Callable[[
         if len(f"{value.copy_abs():f}".lstrip("0").replace(".", "")) > MAX_DIGITS:  # DuckDB would make it a float
             raise InvalidError(f"DuckDB has no decimal with more than {MAX_DIGITS} digits, as the parameter {value}")
         return value
-    if _has_nanoseconds(value):
+    if has_nanoseconds(value):
         value = from_values([value], None)[0]
     while isinstance(value, pa.UnionScalar | pa.DictionaryScalar | pa.RunEndEncodedScalar) and value.is_valid:
         value = value.value

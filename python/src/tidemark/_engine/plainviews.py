@@ -8,7 +8,7 @@ from functools import lru_cache
 
 import pyarrow as pa
 
-from tidemark._client.connection import Description, Document, _decode_schema
+from tidemark._client.connection import Description, Document, decode_schema
 from tidemark._client.errors import InvalidError, NotFoundError
 from tidemark._engine.syntax.lineage import Lineage
 from tidemark._engine.syntax.node import Node, walk
@@ -64,7 +64,7 @@ class PlainView:
             name=self.name,
             id=0,
             options={},
-            schema=_decode_schema(self.document["schema"]),
+            schema=decode_schema(self.document["schema"]),
             schema_id=0,
             placements=[],
             topic_id="",

@@ -59,7 +59,7 @@ def plain_names(statement: Statement, is_replaced: Callable[[Node], bool] | None
     It is None for any other statement, and for a query that may read more, such as DuckDB's catalog. is_replaced tells the
     tables of that catalog for which the caller has its own.
     """
-    if len(statement._document.get("statements", ())) != 1 or (is_replaced is None and lists_tables(statement)):
+    if len(statement.document.get("statements", ())) != 1 or (is_replaced is None and lists_tables(statement)):
         return None
     nodes = [node for node in statement.nodes if not (is_replaced and is_replaced(node))]
     if not all(map(_is_plain, nodes)):
@@ -69,7 +69,7 @@ def plain_names(statement: Statement, is_replaced: Callable[[Node], bool] | None
 
 def described_names(statement: Statement) -> set[str] | None:
     """Returns the names in lower case for a query that reads nothing but their rows of information_schema, and otherwise None."""
-    match statement._document.get("statements"):
+    match statement.document.get("statements"):
         case [{"node": {"from_table": {"type": "BASE_TABLE"} as table, "where_clause": where}}]:
             is_listing = table.schema_name.lower() == "information_schema" and table.table_name.lower() in ("tables", "columns", "views")
         case _:

@@ -60,7 +60,7 @@ def for_columns(
 
 def _tree_of(statement: Statement) -> Tree | None:
     """Takes a query, or a statement that ends with one."""
-    for query in statement, statement._final_query:
+    for query in statement, statement.final_query:
         if query and statement.text.endswith(query.text) and (document := parse(query.text, is_verbose=True)).query:
             return Tree(query, document)
     return None

@@ -111,7 +111,7 @@ def _change(constant: _Constant, time: _Time | None, column: pa.DataType, operat
     types = pa.types
     kind = _KEYWORD_TYPES.get(constant.keyword, column)
     if types.is_integer(kind) or types.is_decimal(kind):
-        is_exact = _decimals(constant.text) <= max(getattr(kind, "scale", 0), 0)
+        is_exact = count_decimals(constant.text) <= max(getattr(kind, "scale", 0), 0)
         return None if is_exact else "round it. Write the number without quotes"
     if types.is_binary(kind) or types.is_large_binary(kind) or types.is_fixed_size_binary(kind):
         is_misread = is_postgres and _is_hex_bytea(constant.text)
@@ -127,7 +127,7 @@ def _change(constant: _Constant, time: _Time | None, column: pa.DataType, operat
     return None
 
 
-def _decimals(text: str) -> int:
+def count_decimals(text: str) -> int:
     """Returns how many a number needs, or 0 for other text."""
     try:
         _, digits, exponent = Decimal(text).as_tuple()

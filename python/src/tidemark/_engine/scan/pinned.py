@@ -1,6 +1,5 @@
 """Gives all scans of a table within one statement the same state."""
 
-import json
 import mmap
 import tempfile
 import threading
@@ -12,8 +11,7 @@ import pyarrow.compute as pc
 import pyarrow.dataset as ds
 from pyarrow import flight
 
-from tidemark._client.connection import encode
-from tidemark._client.scan import Scan, Source
+from tidemark._client.scan import CountedScan, RangeScan, Scan, Source
 
 
 class PinnedState:
@@ -42,7 +40,7 @@ class PinnedState:
                 return self._rows.scanner(columns=list(columns), filter=filter)
             if self._ranges is None:
                 self._ranges = Scan(self._source).endpoints()
-            return _RangeScan(self._source, columns, filter, self._ranges, self._count)
+            return RangeScan(self._source, columns, filter, self._ranges, self._count)
 
 
 class PinnedCount:
@@ -53,16 +51,7 @@ class PinnedCount:
         self._count = Scan(source).count_rows()
 
     def scan(self, columns: Sequence[str], filter: pc.Expression | None) -> Scan:
-        return _CountedScan(self._source, columns, filter, self._count)
-
-
-class _CountedScan(Scan):
-    def __init__(self, source: Source, columns: Sequence[str], filter: pc.Expression | None, count: int) -> None:
-        super().__init__(source, columns, filter)
-        self._count = count
-
-    def count_rows(self) -> int:
-        return self._count if self._filter is None else super().count_rows()
+        return CountedScan(self._source, columns, filter, self._count)
 
 
 def _spool(reader: pa.RecordBatchReader) -> pa.Table:
@@ -73,34 +62,3 @@ def _spool(reader: pa.RecordBatchReader) -> pa.Table:
         file.flush()
         mapped = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
     return pa.ipc.open_stream(pa.py_buffer(mapped)).read_all()
-
-
-class _RangeScan(Scan):
-    """Reads given ranges instead of the newest."""
-
-    def __init__(
-        self,
-        source: Source,
-        columns: Sequence[str],
-        filter: pc.Expression | None,
-        ranges: list[flight.FlightEndpoint],
-        count: int,
-    ) -> None:
-        super().__init__(source, columns, filter)
-        self._ranges = ranges
-        self._count = count
-
-    def count_rows(self) -> int:
-        if self._count >= 0 and self._filter is None:
-            return self._count
-        return sum(batch.num_rows for batch in self.to_batches())
-
-    def _endpoints(self, columns: list[str], where: str | None, limit: int | None) -> tuple[list[Any], int]:
-        if where is not None:
-            super()._endpoints(columns, where, limit)  # which refuses a filter while the client can still apply it
-
-        def narrowed(whole: flight.FlightEndpoint) -> flight.FlightEndpoint:
-            ticket = json.loads(whole.ticket.ticket) | {"columns": columns, "filter": where}
-            return flight.FlightEndpoint(encode(ticket), whole.locations)
-
-        return [narrowed(endpoint) for endpoint in self._ranges], -1

@@ -44,7 +44,7 @@ class Lineage:
 
     def table_of(self, item: Node) -> str:
         """Returns the full name of the table that a part of FROM is, or nothing."""
-        if item.type != "BASE_TABLE" or self._named_query(item):
+        if item.type != "BASE_TABLE" or self.named_query(item):
             return ""
         databases = [each.lower() for each in ([item.schema_name] if item.schema_name else self._search_path)]
         if "main" in databases:
@@ -52,7 +52,7 @@ class Lineage:
         names = (f"{database}.{item.table_name.lower()}" for database in databases)
         return next((self._full_names[name] for name in names if name in self._full_names), "")
 
-    def _named_query(self, table: Node) -> tuple[Node, list[str]] | None:
+    def named_query(self, table: Node) -> tuple[Node, list[str]] | None:
         """A query of WITH sees the earlier ones of its clause, and its own first part if it is recursive."""
         within = table
         for outer in () if table.schema_name else self.tree.ancestors(table):
@@ -82,7 +82,7 @@ class Lineage:
                 return [output for item in node.select_list for output in self._selected(item, node)]
             case "SUBQUERY":
                 return self.outputs(node.query)
-            case "BASE_TABLE" if named := self._named_query(node):
+            case "BASE_TABLE" if named := self.named_query(node):
                 return _renamed(self.outputs(named[0]), named[1])
             case "BASE_TABLE" if table := self.table_of(node):
                 return [Output(name.lower(), [Stored(table, name)]) for name in self._tables[table]]

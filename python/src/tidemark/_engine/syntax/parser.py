@@ -80,17 +80,17 @@ def _unquoted(text: str, start: int, bare: str, is_number: bool) -> Iterator[Tok
 
 
 @cache
-def _parser() -> duckdb.DuckDBPyConnection:
+def parser_database() -> duckdb.DuckDBPyConnection:
     """Returns a database that runs nothing of the user's."""
     connection = new_database(threads=1, enable_external_access=False)
     connection.execute("SET TimeZone = 'UTC'")
     return connection
 
 
-def evaluate(query: str, argument: str) -> list[Any]:
+def evaluate(query: str, *arguments: str) -> list[Any]:
     """Returns the rows of one of the package's own queries, with UTC as the time zone."""
     with _parser_lock:
-        return list(_parser().execute(query, [argument]).fetchall())
+        return list(parser_database().execute(query, arguments).fetchall())
 
 
 @lru_cache(maxsize=2)  # several steps parse the same statement

@@ -10,10 +10,10 @@ from functools import cached_property, lru_cache
 from .node import Node, walk
 from .parser import Token, parse, tokenize
 
-_PIVOTS = {"pivot", "pivot_wider"}
-_QUERY_WORDS = {"select", "from", "with", "values", "unpivot", "pivot_longer", *_PIVOTS}
+PIVOTS = {"pivot", "pivot_wider"}
+_QUERY_WORDS = {"select", "from", "with", "values", "unpivot", "pivot_longer", *PIVOTS}
 _RESTRICTING = ("=", "in", "<", "<=", ">", ">=")
-_CLOCKS = ("current_date", "current_timestamp")  # which are parsed as columns
+CLOCKS = ("current_date", "current_timestamp")  # which are parsed as columns
 _BARE_SELECT = {"type", "select_list", "from_table", "aggregate_handling"}
 _SHORT_CHARACTERS = 1 << 14
 
@@ -67,11 +67,11 @@ class Statement:
         return self.replaced(dict.fromkeys(found, '"default"'))
 
     @cached_property
-    def _document(self) -> Node:
+    def document(self) -> Node:
         return parse(self.with_quoted_default().text)
 
     @cached_property
-    def _final_query(self) -> Statement | None:
+    def final_query(self) -> Statement | None:
         """The end of a statement that is no query, from its first clause of one."""
         for at in self.outside_parentheses():
             if self.starts_query(at):
@@ -80,7 +80,7 @@ class Statement:
                 return Statement("SELECT 1 " + self.rest(at))
         return None
 
-    def _subqueries(self) -> Iterator[tuple[int, int]]:
+    def subqueries(self) -> Iterator[tuple[int, int]]:
         """Yields the indexes of the parentheses around each outermost subquery."""
         at = 0
         while at < len(self.tokens):
@@ -90,33 +90,33 @@ class Statement:
             at += 1
 
     @cached_property
-    def _whole_tree(self) -> list[Node] | None:
+    def whole_tree(self) -> list[Node] | None:
         """The nodes of one query that has all that the statement reads, if there is such a query."""
-        if "statements" in self._document:
-            return list(walk(self._document["statements"]))
-        query = self._final_query
+        if "statements" in self.document:
+            return list(walk(self.document["statements"]))
+        query = self.final_query
         if query is None or self.keyword(0) not in ("create", "explain"):
             return None
-        has_all = len(list(self._subqueries())) == len(list(query._subqueries()))
-        return query._whole_tree if has_all else None
+        has_all = len(list(self.subqueries())) == len(list(query.subqueries()))
+        return query.whole_tree if has_all else None
 
     @cached_property
     def nodes(self) -> list[Node]:
         """The nodes of the trees of all queries in the statement. Invalid SQL has none."""
-        if self._whole_tree is not None or self._document["error_type"] != "not implemented":
-            return self._whole_tree or []
+        if self.whole_tree is not None or self.document["error_type"] != "not implemented":
+            return self.whole_tree or []
         numbered = self.with_numbered_parameters()
         if numbered is not self:
             return numbered.nodes
         nodes: list[Node] = []
         stand_ins: dict[int, str] = {}
-        for opening, closing in self._subqueries():
+        for opening, closing in self.subqueries():
             nodes += Statement(self.text[self.tokens[opening].end : self.tokens[closing].start]).nodes
             stand_ins |= dict.fromkeys(range(opening + 2, closing), "") | {opening + 1: "SELECT 1"}
         outer = self.replaced(stand_ins)
-        if "statements" not in outer._document and outer._final_query is not None:
-            outer = outer._final_query
-        return nodes + list(walk(outer._document.get("statements")))
+        if "statements" not in outer.document and outer.final_query is not None:
+            outer = outer.final_query
+        return nodes + list(walk(outer.document.get("statements")))
 
     def with_numbered_parameters(self) -> Statement:
         """Writes ? as $1 and so on, so that a part of the statement has the same parameters."""
@@ -125,22 +125,22 @@ class Statement:
 
     def names(self) -> Iterator[tuple[str | None, str]]:
         """Yields the tables as they are spelt, each with its schema. Without a tree, every name may be one."""
-        if self._whole_tree is None:
+        if self.whole_tree is None:
             for at, token in enumerate(self.tokens):
                 if token.is_name and self.keyword(at + 1) != ".":
                     is_qualified = at > 1 and self.keyword(at - 1) == "."
                     yield (self.tokens[at - 2].text if is_qualified else None), token.text
             return
-        for node in self._whole_tree:
+        for node in self.whole_tree:
             if node.type == "BASE_TABLE":
                 yield node.schema_name or None, node.table_name
 
     def uses(self) -> Counter[str]:
         """Counts the uses of tables, views and macros, by their names in lower case. It may count too many."""
         uses = Counter(name.lower() for _, name in self.names())
-        if self._whole_tree is None and (created := self.created()):
+        if self.whole_tree is None and (created := self.created()):
             uses[created[1]] -= 1
-        for node in self._whole_tree or ():
+        for node in self.whole_tree or ():
             if "function_name" in node:
                 uses[node.function] += 1
             if node.type == "TABLE_FUNCTION":  # such as histogram(t, x), which reads t twice
@@ -162,7 +162,7 @@ class Statement:
 
     def is_bare_count(self) -> bool:
         """Reports whether the statement only counts all rows of one table."""
-        match self._document.get("statements"):
+        match self.document.get("statements"):
             case [{"node": {"select_list": [count], "from_table": {"type": "BASE_TABLE"} as table} as query}]:
                 is_count = count.kind == "FUNCTION" and count["function_name"] == "count_star"
                 clauses = {key for key, value in query.items() if value}
@@ -171,12 +171,12 @@ class Statement:
 
     def repeats_a_subquery(self) -> bool:
         """Reports whether a query of a WITH clause may be used twice. PIVOT reads its source twice."""
-        if not _PIVOTS.isdisjoint(self.words):
+        if not PIVOTS.isdisjoint(self.words):
             return True
-        if self._whole_tree is None:
+        if self.whole_tree is None:
             return "with" in self.words
         uses = self.uses()
-        named = (name for node in self._whole_tree for name, _, _ in node.named_queries)
+        named = (name for node in self.whole_tree for name, _, _ in node.named_queries)
         return any(uses[name] > 1 for name in named)  # as a recursive one is
 
     def computes_names(self) -> bool:
@@ -218,8 +218,8 @@ def split(text: str) -> list[Statement]:
     parts = (
         [Statement(text[start:end]) for start, end in zip(starts, [*ends, len(text)], strict=True)] if ends else [whole]
     )
-    return [part for part in parts if part.words or (part.text.strip() and "error_type" in part._document)]
+    return [part for part in parts if part.words or (part.text.strip() and "error_type" in part.document)]
 
 
 def _is_constant(expression: Node) -> bool:
-    return all(node.kind != "SUBQUERY" and node.column in (None, *_CLOCKS) for node in walk(expression))
+    return all(node.kind != "SUBQUERY" and node.column in (None, *CLOCKS) for node in walk(expression))

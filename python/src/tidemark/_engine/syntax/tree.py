@@ -12,8 +12,8 @@ from tidemark._client.quoting import quote_text
 from tidemark._engine.names import INTERNAL
 
 from .node import Node, walk
-from .parser import _parser, parse, unparse
-from .statement import _CLOCKS, Statement
+from .parser import parse, parser_database, unparse
+from .statement import CLOCKS, Statement
 
 if TYPE_CHECKING:
     import duckdb
@@ -29,7 +29,7 @@ _MAX_KEPT_TEMPLATE = 4000  # characters; one with the elements of an array may h
 class Tree:
     """Nodes are changed in place, so each goes on standing for its expression. One node may be in several places."""
 
-    def __init__(self, statement: Statement, document: Node, cursor: Callable[[], duckdb.DuckDBPyConnection] = _parser) -> None:
+    def __init__(self, statement: Statement, document: Node, cursor: Callable[[], duckdb.DuckDBPyConnection] = parser_database) -> None:
         """document is the statement's verbose one. In cursor, DuckDB can plan the statement."""
         self.statement = statement
         self.is_changed = False
@@ -357,7 +357,7 @@ def expands(node: Node) -> bool:
 def _stands_alone(node: Node) -> bool:
     """Reports whether an expression needs nothing of its query."""
     others = ("COLUMN_REF", "POSITIONAL_REFERENCE", "SUBQUERY", "PARAMETER", "WINDOW")
-    return all(each.kind not in others or each.column in _CLOCKS for each in walk(node))
+    return all(each.kind not in others or each.column in CLOCKS for each in walk(node))
 
 
 def _type_of_constant(node: Node) -> str | None:

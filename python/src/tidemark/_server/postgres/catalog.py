@@ -11,6 +11,7 @@ import duckdb
 
 from tidemark._client.errors import NotFoundError
 from tidemark._client.quoting import quote_name
+from tidemark._engine.syntax.parser import evaluate
 from tidemark._engine.syntax.target import is_temporary
 
 from .known import KnownTables
@@ -35,9 +36,9 @@ def name_parts(text: str) -> list[str]:
     return [quoted.replace('""', '"') or word.lower() for quoted, word in _NAME_PART.findall(text)]
 
 
-def reserved_words(cursor: duckdb.DuckDBPyConnection) -> list[str]:
+def reserved_words() -> list[str]:
     query = "SELECT keyword_name FROM duckdb_keywords() WHERE keyword_category IN ('reserved', 'type_function')"
-    return [word for (word,) in cursor.sql(query).fetchall()]
+    return [word for (word,) in evaluate(query)]
 
 
 @dataclass(frozen=True)
@@ -117,7 +118,7 @@ class Catalog:
 
     @cached_property
     def _reserved(self) -> set[str]:
-        return set(reserved_words(self._cursor))
+        return set(reserved_words())
 
     def quoted(self, name: str) -> str:
         return name if re.fullmatch("[a-z_][a-z0-9_]*", name) and name not in self._reserved else quote_name(name)

@@ -7,7 +7,7 @@ import re
 
 from tidemark._client.errors import InvalidError
 from tidemark._client.quoting import quote_text
-from tidemark._engine.syntax.parser import VARIABLE, _parser, _parser_lock
+from tidemark._engine.syntax.parser import VARIABLE
 
 from .catalog import reserved_words
 
@@ -93,8 +93,7 @@ def _formatted(argument: str, kind: str) -> str:
     if kind == "L":
         doubled = rf"regexp_replace({text}, '[''\\]', '\0\0', 'g')"
         return rf"coalesce(if(contains({text}, '\'), 'E''', '''') || {doubled} || '''', 'NULL')"
-    with _parser_lock:
-        reserved = quote_text("|".join(reserved_words(_parser())))
+    reserved = quote_text("|".join(reserved_words()))
     is_plain = f"regexp_full_match({text}, '[a-z_][a-z0-9_]*') AND NOT regexp_full_match({text}, {reserved})"
     quoted = f"""'"' || replace({text}, '"', '""') || '"'"""
     return f"CASE WHEN {argument} IS NULL THEN error('a name cannot be null') WHEN {is_plain} THEN {text} ELSE {quoted} END"

@@ -4,7 +4,7 @@ import re
 
 import pyarrow as pa
 
-from tidemark._engine.checks.constants import _decimals
+from tidemark._engine.checks.constants import count_decimals
 from tidemark._engine.syntax.lineage import Stored
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, is_untyped, type_of_cast
@@ -124,9 +124,9 @@ def _constants(tree: Tree, groups: list[_Peers]) -> bool:
         is_exact = (scales or WHOLE_NUMBERS.intersection(kinds)) and {"FLOAT", "DOUBLE"}.isdisjoint(kinds)
         for peer in peers:
             text = peer.text or ""
-            if is_exact and _decimals(text) and (exact := exact_number(text)):
+            if is_exact and count_decimals(text) and (exact := exact_number(text)):
                 tree.replace(peer, exact)
-                scales.append(_decimals(text))
+                scales.append(count_decimals(text))
             elif instant := _INSTANT.fullmatch(text):
                 _instant(tree, peer, instant, set(kinds) - {TEXT, UNTYPED})
         for peer, kind in zip(peers, kinds, strict=True):
@@ -186,7 +186,7 @@ def _may_lose(peers: list[Node], is_merged: bool) -> bool:
     """Reports whether a constant has decimals or a time of day, so that the types beside it are worth asking for."""
     for peer in peers:
         text = peer.text
-        if text is not None and (_INSTANT.fullmatch(text) or _decimals(text)):
+        if text is not None and (_INSTANT.fullmatch(text) or count_decimals(text)):
             return True
         if is_merged and text is None and _is_fraction(peer):
             return True
@@ -196,5 +196,5 @@ def _may_lose(peers: list[Node], is_merged: bool) -> bool:
 def _is_fraction(node: Node) -> bool:
     """Takes a number such as 1.5, or a parameter of the type numeric."""
     if node.kind == "CAST":
-        return bool(_decimals(node.child.text or ""))
+        return bool(count_decimals(node.child.text or ""))
     return node.is_fraction

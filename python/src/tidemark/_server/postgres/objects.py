@@ -274,7 +274,7 @@ class Objects:
             case "id":
                 return str(self.catalog.session["id"])
             case "reserved":
-                return text_list(reserved_words(self._cursor))
+                return text_list(reserved_words())
         return self.function(match[1])
 
     def _lookup(self, match: re.Match[str]) -> str:

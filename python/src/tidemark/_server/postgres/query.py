@@ -48,10 +48,9 @@ class PostgresQuery(Query):
 
     def __init__(self, engine: Engine, text: str, session: dict[str, Any], known: KnownTables) -> None:
         engine.reads_postgres = True
-        self._cursor = engine._cursor()
-        engine._settings += _settings(session, self._cursor)
-        for setting in engine._settings:
-            self._cursor.execute(setting)
+        self._cursor = engine.cursor()
+        engine.set_settings(_settings(session, self._cursor))
+        engine.configure(self._cursor)
         self._objects = Objects(Catalog(session, self._cursor, known), self._cursor)
         self._engine = engine
         self._settings: dict[str, str] = session["settings"]
@@ -139,7 +138,7 @@ class PostgresQuery(Query):
         """Has a field for each use of a parameter without a type, whose name is the parameter's number."""
         if not self._names:
             return pa.schema([])
-        nulls = self._engine._cursor().sql(
+        nulls = self._engine.cursor().sql(
             "SELECT " + ", ".join(f"NULL::{kind}" for kind in self._parameter_types().values())
         )
         fields = map(self._with_hint, nulls.to_arrow_reader().schema, nulls.types, strict=True)
@@ -148,11 +147,8 @@ class PostgresQuery(Query):
     def _parameter_types(self) -> dict[str, str]:
         if self._inferred is None:
             if not self._objects.has_tables:
-                statement = Statement(self._text)
-                self._engine._prepare(statement, self._engine.tables_for(statement), {}, lambda _: None)
-            cursor = self._with_empty_tables()
-            for setting in self._engine._settings:
-                cursor.execute(setting)
+                self._engine.attach(Statement(self.text))
+            cursor = self._engine.configure(self._with_empty_tables())
             self._inferred = _infer(cursor, self._text_for_duckdb(), self._names)
             self._inferred |= dict.fromkeys(self._decimals.intersection(self._names), "DECIMAL")
             for name in self._arrays.intersection(self._names):
@@ -216,7 +212,7 @@ class PostgresQuery(Query):
 
     def _as_in_postgres(self, schema: pa.Schema) -> pa.Schema:
         names = renamed(self._columns, self._column_names)
-        sources = origins(self._text, self._columns) if self._objects.has_tables else [""] * len(names)
+        sources = origins(self.text, self._columns) if self._objects.has_tables else [""] * len(names)
         fields = map(self._with_hint, schema, self._types, sources, strict=True)
         return pa.schema(field.with_name(name) for field, name in zip(fields, names, strict=True))
 

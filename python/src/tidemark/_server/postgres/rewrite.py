@@ -7,7 +7,7 @@ from tidemark._client.errors import InvalidError
 from tidemark._engine.names import in_duckdb_terms
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.parser import parse, unparse
-from tidemark._engine.syntax.statement import _PIVOTS, Statement
+from tidemark._engine.syntax.statement import PIVOTS, Statement
 from tidemark._engine.syntax.target import CREATE, CREATE_PLAIN_VIEW, CREATE_VIEW, target_of
 from tidemark._engine.syntax.tree import Tree
 
@@ -43,7 +43,7 @@ def rewrite(text: str, session: Session) -> str:
     if "statements" not in document:
         if STAND_INS["?"] in text and document["error_type"] == "parser":
             raise InvalidError(f"{NUMBERED}, and ? is an operator of JSON: {document['error_message']}")
-        is_pivot = document["error_type"] == "not implemented" and not _PIVOTS.isdisjoint(statement.words)
+        is_pivot = document["error_type"] == "not implemented" and not PIVOTS.isdisjoint(statement.words)
         if is_pivot or document["error_type"] == "too deep":
             reason = "has a PIVOT without IN" if is_pivot else "is nested too deeply"
             inner = _subqueries(statement) if is_pivot else {}
@@ -105,7 +105,7 @@ def _text_of(tree: Tree, head: str) -> str:
 def _subqueries(statement: Statement) -> dict[int, str]:
     """Has the text of each outermost subquery at the index of its first token, and nothing at those of its others."""
     texts: dict[int, str] = {}
-    for opening, closing in statement._subqueries():
+    for opening, closing in statement.subqueries():
         texts |= dict.fromkeys(range(opening + 2, closing), "")
         texts[opening + 1] = statement.text[statement.tokens[opening].end : statement.tokens[closing].start]
     return texts

@@ -9,14 +9,14 @@ from typing import Any
 from tidemark._client.errors import InvalidError
 from tidemark._engine.plainviews import TABLE_FUNCTIONS
 from tidemark._engine.syntax.node import Node, walk
-from tidemark._engine.syntax.parser import _parser, _parser_lock, parse, tokenize
+from tidemark._engine.syntax.parser import evaluate, parse, tokenize
 from tidemark._engine.syntax.statement import Statement
 from tidemark._engine.syntax.tree import Tree, expression
 
 # DuckDB's catalog does not tell these from the functions that depend only on the time zone, which a view keeps.
 _UNSTABLE = {"now", "today", "in_search_path", "getvariable", "getenv", "version", "session_user", "user"}
 _UNSTABLE_PREFIXES = ("current_", "get_current_", "transaction_", "txid_")
-_CLOCK_COLUMNS = {"current_date", "current_time", "current_timestamp", "localtime", "localtimestamp"}
+CLOCK_COLUMNS = {"current_date", "current_time", "current_timestamp", "localtime", "localtimestamp"}
 _SESSION_COLUMNS = {"current_catalog", "current_schema"}
 _APPROXIMATE = {"approx_quantile", "approx_top_k", "reservoir_quantile"}
 _JOINING_TEXTS = {"string_agg", "group_concat", "listagg"}
@@ -41,14 +41,13 @@ class Functions:
 @cache
 def functions() -> Functions:
     query = "SELECT DISTINCT lower(function_name), function_type, stability, macro_definition FROM duckdb_functions()"
-    with _parser_lock:
-        catalog = _parser().execute(query).fetchall()
+    catalog = evaluate(query)
     calls: dict[str, set[str]] = {}
     for name, kind, _, definition in catalog:
         if kind == "macro":
             words = [token.text.lower() for token in tokenize(definition)]
             called = {word for word, after in pairwise(words) if after == "("}
-            calls.setdefault(name, set()).update(called | _CLOCK_COLUMNS.intersection(words))
+            calls.setdefault(name, set()).update(called | CLOCK_COLUMNS.intersection(words))
     own_rows = {name for name, kind, _, text in catalog if kind == "macro" and "SELECT " in text}
 
     def with_macros(names: set[str], but: set[str]) -> set[str]:
@@ -60,7 +59,7 @@ def functions() -> Functions:
     }
     unstable.remove("error")
     return Functions(
-        unstable=with_macros(unstable | _UNSTABLE | _CLOCK_COLUMNS, set()),
+        unstable=with_macros(unstable | _UNSTABLE | CLOCK_COLUMNS, set()),
         aggregates=with_macros({name for name, kind, _, _ in catalog if kind == "aggregate"}, own_rows),
         ordered=with_macros(_ORDERED, own_rows),
         unnesting=with_macros({"unnest", "unlist"}, own_rows),
@@ -123,7 +122,7 @@ def check_deterministic(trees: list[Node], columns: set[str]) -> list[str]:
         if node.ref_type == "POSITIONAL":
             raise InvalidError("the rows of a table have no order, so a view cannot use POSITIONAL JOIN")
         if node.kind == "COLUMN_REF" and (name := ".".join(node.column_names).lower()) not in columns:
-            _check_stable(name, name in _CLOCK_COLUMNS | _SESSION_COLUMNS)
+            _check_stable(name, name in CLOCK_COLUMNS | _SESSION_COLUMNS)
         if node.kind in ("FUNCTION", "WINDOW"):
             has_ties |= _check_call(node)
         if node.modifiers and not _has_one_row(node):

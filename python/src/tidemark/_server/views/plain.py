@@ -34,7 +34,7 @@ def qualified(query: str, known: Collection[str], search_path: Sequence[str]) ->
     lineage = Lineage(tree, {})
     sources = set()
     for item in tree.nodes:
-        if item.type != "BASE_TABLE" or lineage._named_query(item):
+        if item.type != "BASE_TABLE" or lineage.named_query(item):
             continue
         name = resolved(item.schema_name, item.table_name, known, search_path)
         if name is None or item["catalog_name"].lower() not in ("", "memory"):

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 
 from tidemark._client.quoting import quote_name, quote_text
-from tidemark._engine.engine import _views
+from tidemark._engine.attachments import view_names
 from tidemark._engine.names import INTERNAL
 from tidemark._engine.result import Rows, rows_of
 
@@ -58,7 +58,7 @@ class Session:
 
     def bind(self, source: str, query: str) -> None:
         """Makes the name of a source stand for the rows of a query."""
-        for view in _views(source):
+        for view in view_names(source):
             schema = view.rpartition('."')[0]
             if schema.replace('"', "") not in self._schemas:
                 self.cursor.execute(f"CREATE SCHEMA IF NOT EXISTS {schema}")

@@ -10,10 +10,11 @@ import pyarrow.compute as pc
 from pyarrow import flight
 
 from tidemark._client.connection import Description, Document, encode
-from tidemark._client.database import Database
 from tidemark._client.errors import InvalidError, NotFoundError
+from tidemark._client.keys import lookup
 from tidemark._client.scan import Source, fetch, select
 from tidemark._client.warnings import warn
+from tidemark._engine.catalog import ServerCatalog
 from tidemark._engine.plainviews import PlainViews, views_of, with_sources
 from tidemark._engine.result import Rows
 from tidemark._engine.scan.queries import select_rows
@@ -45,32 +46,32 @@ _KEEPS_CALLS = (
 _Opener = Callable[[str], tuple[Description, Source]]
 
 
-def answer(cursor: duckdb.DuckDBPyConnection, database: Database, task: Document) -> tuple[Document, Rows]:
+def answer(cursor: duckdb.DuckDBPyConnection, catalog: ServerCatalog, task: Document) -> tuple[Document, Rows]:
     session = Session(cursor)
-    opened = cache(database._open)  # a query must be planned with the types for which it was translated
+    opened = cache(catalog.open_table)  # a query must be planned with the types for which it was translated
     if task["op"] == "translate":
-        return {"views": [view.document for view in _translated(database, task["names"]).values()]}, NO_ROWS
+        return {"views": [view.document for view in _translated(catalog, task["names"]).values()]}, NO_ROWS
     if task["op"] == "plan":
-        plan, schema = _plan(session, database, opened, task)
+        plan, schema = _plan(session, catalog, opened, task)
         return plan, (schema, iter(()))
     program = _program(task["program"])
     if task["op"] == "review":
         tables = {name: _describe(opened, name, read) for name, read in program.columns.items()}
-        meaning = _meaning(database, opened, task, _table_names(database))
+        meaning = _meaning(catalog, opened, task, _table_names(catalog))
         return meaning.completed(review(session, program, tables)), NO_ROWS
     if task["op"] == "verify" and "query" in task:
-        program = _as_written(session, database, opened, task, program)
-    view = _Input(session, database, task["view"], None)
+        program = _as_written(session, catalog, opened, task, program)
+    view = _Input(session, catalog, task["view"], None)
     may_join = len(task["sources"]) > 1
     sources = {
-        name: _Input(session, database, each, program.columns[name], may_join) for name, each in task["sources"].items()
+        name: _Input(session, catalog, each, program.columns[name], may_join) for name, each in task["sources"].items()
     }
     for name, planned in task.get("text_types", {}).items():
         if planned != _text_types(sources[name].table, program.columns[name]):
             return {"outdated": name}, NO_ROWS
     computed = Round(session, program, view, sources)
     if "former" in task:
-        return computed.inherit(_Input(session, database, task["former"], None))
+        return computed.inherit(_Input(session, catalog, task["former"], None))
     return (computed.verify(), NO_ROWS) if task["op"] == "verify" else computed.run(task.get("is_full", False))
 
 
@@ -78,27 +79,27 @@ def _program(document: Document) -> Program:
     return Program.of({name: value for name, value in document.items() if name != _INHERITS})
 
 
-def _table_names(database: Database) -> list[str]:
-    return list(map(full_name, database._sql_tables(None)))
+def _table_names(catalog: ServerCatalog) -> list[str]:
+    return list(map(full_name, catalog.list_tables()))
 
 
-def _translated(database: Database, names: list[str]) -> PlainViews:
-    views = database._plain_views({name.partition(".")[2].lower() for name in names})
+def _translated(catalog: ServerCatalog, names: list[str]) -> PlainViews:
+    views = catalog.list_views({name.partition(".")[2].lower() for name in names})
     sources = {source for view in views.values() for source in view.sources}
-    return current_views(with_sources(filter(views.__contains__, names), views, sources), database._connection.describe)
+    return current_views(with_sources(filter(views.__contains__, names), views, sources), catalog.connection.describe)
 
 
-def _meaning(database: Database, opened: _Opener, task: Document, tables: list[str]) -> Meaning:
+def _meaning(catalog: ServerCatalog, opened: _Opener, task: Document, tables: list[str]) -> Meaning:
     proposed = views_of([task["proposed_view"]] if "proposed_view" in task else [])
     names = {token.text.lower() for token in tokenize(task["query"]) if token.is_name}
     names |= {source.partition(".")[2].lower() for view in proposed.values() for source in view.sources}
-    return meaning_of(task, tables, {**database._plain_views(names), **proposed}, lambda name: opened(name)[0])
+    return meaning_of(task, tables, {**catalog.list_views(names), **proposed}, lambda name: opened(name)[0])
 
 
-def _plan(session: Session, database: Database, opened: _Opener, task: Document) -> tuple[Document, pa.Schema]:
-    names = _table_names(database)
+def _plan(session: Session, catalog: ServerCatalog, opened: _Opener, task: Document) -> tuple[Document, pa.Schema]:
+    names = _table_names(catalog)
     inherited = task.get("inherited_columns", {})
-    meaning = _meaning(database, opened, task, names)
+    meaning = _meaning(catalog, opened, task, names)
     planner = Planner(session, meaning.translation.query, names, lambda name: _describe(opened, name, inherited.get(name)), meaning.views)
     plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("drops_expired", False))
     plan |= {"query": meaning.translation.query, "dialect": meaning.translation.dialect, "lineage": meaning.completed(plan["lineage"])}
@@ -109,7 +110,7 @@ def _plan(session: Session, database: Database, opened: _Opener, task: Document)
         newest = next((name for name in (IS_STRICT, CORRECTS_CALLS) if name in (task.get("dialect") or {})), None)
         if renamed is None and newest:  # a deployment after an upgrade must go on working
             dialect = {name: value for name, value in task["dialect"].items() if name != newest}
-            earlier = _plan(session, database, opened, task | {"dialect": dialect})
+            earlier = _plan(session, catalog, opened, task | {"dialect": dialect})
             if not earlier[0]["unlike_former"]:
                 warn(_KEEPS_CALLS)
                 return earlier
@@ -123,10 +124,10 @@ def _text_types(table: Description, columns: list[str]) -> dict[str, str]:
     return {name: f"{kind['name']} {kind.get('locale', '')}" for name, kind in table.text_types.items() if name in columns}
 
 
-def _as_written(session: Session, database: Database, opened: _Opener, task: Document, program: Program) -> Program:
+def _as_written(session: Session, catalog: ServerCatalog, opened: _Opener, task: Document, program: Program) -> Program:
     """Returns the program with the query that the view's text stands for now."""
-    names = _table_names(database)
-    meaning = _meaning(database, opened, task, names)
+    names = _table_names(catalog)
+    meaning = _meaning(catalog, opened, task, names)
     if meaning.differs:
         raise InvalidError(f"the view {meaning.translation.caveats[0]}. Run the CREATE OR REPLACE statement of that view again")
     try:
@@ -162,14 +163,13 @@ class _Input:
     """Reads a table of the server."""
 
     def __init__(
-        self, session: Session, database: Database, given: Document, columns: list[str] | None, may_join: bool = False
+        self, session: Session, catalog: ServerCatalog, given: Document, columns: list[str] | None, may_join: bool = False
     ) -> None:
         """With may_join, DuckDB is told the number of rows, without which it may join large tables in a bad order."""
         self._may_join = may_join
         self._session = session
-        self._database = database
         self._given = given
-        self.table, source = database._open(given["table"])
+        self.table, source = catalog.open_table(given["table"])
         # Such a table has only its newest rows. If they are beyond the round's offsets, another round follows.
         self._is_newest = bool(self.table.options.get("versioned_deletes"))
         self._source = source if self._is_newest else replace(source, selection={"at": given["at"]})
@@ -195,7 +195,7 @@ class _Input:
         return self._conformed(list(fetch(self._source.connection, endpoints)), schema)
 
     def lookup(self, keys: pa.Table) -> pa.Table:
-        found = self._database._lookup(self.table, keys, quiet=True).to_batches() if keys.num_rows else []
+        found = lookup(self._source.connection, self.table, keys, quiet=True).to_batches() if keys.num_rows else []
         return self._conformed(found, self.schema)
 
     def _conformed(self, batches: list[pa.RecordBatch], schema: pa.Schema) -> pa.Table:

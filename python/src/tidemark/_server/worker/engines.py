@@ -6,7 +6,6 @@ rows. PostgreSQL's catalog is made for one statement, in a schema of its own. An
 """
 
 from collections.abc import Callable
-from typing import Any
 
 import duckdb
 
@@ -14,7 +13,9 @@ from tidemark._client.connection import Document
 from tidemark._client.errors import InvalidError
 from tidemark._client.quoting import quote_name
 from tidemark._client.scan import Source
+from tidemark._engine.catalog import ServerCatalog
 from tidemark._engine.engine import Engine
+from tidemark._engine.lake.lakes import Lakes
 from tidemark._engine.syntax.clauses import changed_table, clauses_of
 from tidemark._engine.syntax.statement import split
 from tidemark._engine.syntax.target import CREATE, INSERT, target_of
@@ -33,8 +34,8 @@ _MAX_SHARED_TABLES = 64  # the server checks each for every statement
 class WorkerEngine(Engine):
     """An engine for one statement at a time. Call `lock` before the first."""
 
-    def __init__(self, *arguments: Any, kept_bytes: int, **options: Any) -> None:
-        super().__init__(*arguments, **options)
+    def __init__(self, catalog: ServerCatalog, lakes: Lakes, kept_bytes: int) -> None:
+        super().__init__(catalog, lakes, can_warn=False)
         self.kept = KeptTables(kept_bytes)
         self.has_catalog = False  # the running statement may create objects of PostgreSQL's catalog
         self._cursors: list[duckdb.DuckDBPyConnection] = []
@@ -42,7 +43,7 @@ class WorkerEngine(Engine):
 
     def lock(self, is_shared: bool) -> None:
         """Forbids changes of the database's settings. Plain queries make none, so a shared one may leave its threads open."""
-        cursor = self._cursor()
+        cursor = self.cursor()
         cursor.execute(f"SET GLOBAL allowed_configs = {[*_OPEN_SETTINGS, 'threads'] if is_shared else _OPEN_SETTINGS!r}")
         cursor.execute("SET GLOBAL lock_configuration = true")
 
@@ -50,32 +51,32 @@ class WorkerEngine(Engine):
         """Gives a plain query one thread if its tables are small, since more would only add CPU time."""
         needs_one = bool(tables.small) and tables.small.keys() == tables.opened.keys()
         if needs_one != self._has_one_thread:
-            self._cursor().execute("SET GLOBAL threads = 1" if needs_one else "RESET GLOBAL threads")
+            self.cursor().execute("SET GLOBAL threads = 1" if needs_one else "RESET GLOBAL threads")
             self._has_one_thread = needs_one
 
-    def _cursor(self) -> duckdb.DuckDBPyConnection:
-        self._cursors.append(super()._cursor())
+    def cursor(self) -> duckdb.DuckDBPyConnection:
+        self._cursors.append(super().cursor())
         return self._cursors[-1]
 
-    def _select_kept(self, cursor: duckdb.DuckDBPyConnection, source: Source, small: Document | None) -> str | None:
+    def select_copy(self, cursor: duckdb.DuckDBPyConnection, source: Source, small: Document | None) -> str | None:
         return self.kept.select(cursor, source, small)
 
     def end_statement(self) -> None:
         """Drops its settings, its catalog, and the rows that its cursors have."""
         self.kept.end_statement()
-        self._settings = []
+        self.set_settings([])
         self.reads_postgres = False
         while self._cursors:
             self._cursors.pop().close()
-        if self.has_catalog and self._root is not None:
-            self._root.execute(f"DROP SCHEMA IF EXISTS {SCHEMA} CASCADE")
+        if self.has_catalog:
+            with super().cursor() as cursor:
+                cursor.execute(f"DROP SCHEMA IF EXISTS {SCHEMA} CASCADE")
         self.has_catalog = False
 
     def close(self) -> None:
         self.has_catalog = False  # it goes with the database, which may have failed
         self.end_statement()
-        if self._root is not None:
-            self._root.close()
+        super().close()
 
 
 class Engines:
@@ -89,7 +90,7 @@ class Engines:
 
     def attached(self) -> list[str]:
         """Returns the full names of the tables that the shared database knows."""
-        return sorted(self._current._attached) if self._current else []
+        return self._current.attached_tables() if self._current else []
 
     def take(self, plain: Tables | None) -> WorkerEngine:
         """plain has the tables of a plain query, and has checked those of `attached`."""

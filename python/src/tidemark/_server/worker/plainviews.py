@@ -28,9 +28,8 @@ class PlainViewWrite:
     def __init__(self, engine: Engine, target: Target) -> None:
         if target.refusal:
             raise InvalidError(target.refusal)
-        if engine._has_begun:
-            raise InvalidError("a statement that writes cannot be rolled back, so it is refused after BEGIN")
-        if engine._definitions:
+        engine.check_write(target, {})
+        if engine.has_definitions():
             raise InvalidError("the earlier views and macros of a call end with it; send each CREATE VIEW by itself")
         self.command = target.command
         self._engine = engine
@@ -47,7 +46,7 @@ class PlainViewWrite:
     def compute(self, run: Run, parameters: Any) -> tuple[Document, Rows]:
         """There are no rows, but their schema is that of the view."""
         engine, target = self._engine, self._target
-        names = [*map(full_name, engine._list_tables(None)), *engine._list_views({target.path[-1].lower()})]
+        names = [*map(full_name, engine.catalog.list_tables()), *engine.catalog.list_views({target.path[-1].lower()})]
         name, _ = resolve(target, names, engine.search_path())
         definition, schema = self._define(name, run)
         request = {"command": self.command, "table": name, "replace": target.replaces, "if_not_exists": target.if_not_exists}
@@ -63,7 +62,7 @@ class PlainViewWrite:
         if f"{INTERNAL}pg_catalog" in statement.words:
             raise InvalidError(_NO_CATALOG)
         tables = engine.tables_named({name.lower() for _, name in statement.names()})
-        known = {*map(full_name, tables.names), *tables.views, *engine.topics()}
+        known = {*map(full_name, tables.names), *tables.views, *engine.catalog.list_topics()}
         query, sources = plain.qualified(query, known, engine.search_path())
         with_sources(tables.views.keys() & sources, tables.views, known, depth=1)  # which refuses too long a chain
         run(query, None)  # whose errors quote the query as it was written

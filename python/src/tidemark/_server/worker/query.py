@@ -11,8 +11,9 @@ import pyarrow as pa
 from tidemark._client.connection import Document
 from tidemark._client.errors import InvalidError, NotFoundError
 from tidemark._client.quoting import quote_text
+from tidemark._engine.attachments import view_names
 from tidemark._engine.checks.hidden import unnamed
-from tidemark._engine.engine import Engine, _views, changed_by
+from tidemark._engine.engine import Engine, changed_by
 from tidemark._engine.names import in_duckdb_terms, may_name_a_catalog
 from tidemark._engine.result import Rows, check_types, rows_of, without_dictionaries
 from tidemark._engine.syntax.clauses import changed_table
@@ -62,19 +63,19 @@ class Query:
         if self.write is None and verb in _CHANGES:
             raise InvalidError(_NO_QUERY)
         self._engine = engine
-        self._text = statements[-1].text
+        self.text = statements[-1].text
         if change:
-            change.text = self._text
+            change.text = self.text
         elif isinstance(self.write, Change):
-            self._text = self.write.text
+            self.text = self.write.text
         self._names: list[str] = []
         if not {"?", "$"}.isdisjoint(statements[-1].words):
-            parsed = engine._cursor().extract_statements(self._text_for_duckdb())
+            parsed = engine.cursor().extract_statements(self._text_for_duckdb())
             self._names = sorted(parsed[-1].named_parameters, key=lambda name: name.zfill(10))
 
     def run(self, values: pa.Table | None) -> Rows:
         bound = self._bound(values)
-        schema, batches = rows_of(self._relation(self._text, bound))
+        schema, batches = rows_of(self._relation(self.text, bound))
         return self._result_schema(schema, bound), batches
 
     def run_write(self, values: pa.Table | None) -> tuple[Document, Rows]:
@@ -87,7 +88,7 @@ class Query:
         assert isinstance(self.write, Change | Write)
         if isinstance(self.write, Change):
             self.write.pending = pending
-            statement, allowed = Statement(self._text), 1  # the rows for ON CONFLICT
+            statement, allowed = Statement(self.text), 1  # the rows for ON CONFLICT
         else:
             statement, allowed = Statement(self.write.query()), 0
         database, _, table = self.write.name.lower().partition(".")
@@ -96,7 +97,7 @@ class Query:
         others = [name for schema, name in read if name != table or schema not in schemas]
         if statement.computes_names() or len(read) - len(others) > allowed:
             return True
-        return any(self.write.name in view.sources for view in self._engine._list_views(set(others)).values())
+        return any(self.write.name in view.sources for view in self._engine.catalog.list_views(set(others)).values())
 
     def returning(self, values: pa.Table | None) -> Document:
         """Returns what the server must know of a write's RETURNING."""
@@ -108,16 +109,16 @@ class Query:
     def schema(self, values: pa.Table | None) -> pa.Schema:
         """Reads no rows. Parameters without values are taken as null."""
         if not self._names:
-            relation = self._relation(self._text, self._bound(values))
+            relation = self._relation(self.text, self._bound(values))
             return without_dictionaries(relation.limit(0).to_arrow_reader().schema, relation.columns)
         bound = dict.fromkeys(self._names) if values is None else self._bound(values)
         try:
-            empty = self._without_rows(self._text, bound)
+            empty = self._without_rows(self.text, bound)
         except duckdb.BinderException as error:
             if values is not None:
                 raise
-            self._text = self._with_typed_parameters(error)
-            empty = self._without_rows(self._text, bound)
+            self.text = self._with_typed_parameters(error)
+            empty = self._without_rows(self.text, bound)
         return self._result_schema(empty.to_arrow_reader().schema, bound)
 
     def _without_rows(self, text: str, bound: dict[str, Any] | None) -> duckdb.DuckDBPyRelation:
@@ -125,7 +126,7 @@ class Query:
 
     def _with_typed_parameters(self, error: Exception) -> str:
         """Casts the parameters whose null fits several functions, as in year(?) or ? - INTERVAL 1 DAY."""
-        statement = Statement(self._text).with_numbered_parameters()
+        statement = Statement(self.text).with_numbered_parameters()
         by_function: dict[str, list[str]] = {}
         for node in statement.nodes:
             passed = (
@@ -155,7 +156,7 @@ class Query:
         """Undoes the numbers that DuckDB may add to the repeated names of a result with parameters."""
         names = schema.names
         if bound and any(name[-1:].isdigit() for name in names):
-            names = [row[0] for row in self._relation(f"DESCRIBE {self._text}", bound).fetchall()]
+            names = [row[0] for row in self._relation(f"DESCRIBE {self.text}", bound).fetchall()]
         return without_dictionaries(schema, names)
 
     def parameters(self) -> pa.Schema:
@@ -170,7 +171,7 @@ class Query:
             return node
 
         if self.write is not None:
-            self._engine.attach(Statement(self._text))
+            self._engine.attach(Statement(self.text))
         cursor = self._with_empty_tables()
         (plan,) = cursor.sql(f"SELECT json_serialize_plan({quote_text(self._text_for_duckdb())})").fetchall()[0]
         json.loads(plan, object_hook=note)
@@ -178,7 +179,7 @@ class Query:
         return without_dictionaries(cursor.sql(f"SELECT {nulls}").to_arrow_reader().schema, self._names)
 
     def _text_for_duckdb(self) -> str:
-        statement = Statement(self._text)
+        statement = Statement(self.text)
         return in_duckdb_terms(statement, self._tables_for_respelling(statement)).text
 
     def _tables_for_respelling(self, statement: Statement) -> list[str]:
@@ -186,12 +187,12 @@ class Query:
 
     def _with_empty_tables(self) -> duckdb.DuckDBPyConnection:
         """Replaces the views of the server's tables for good, since DuckDB cannot show a plan that scans Arrow."""
-        cursor = self._engine._cursor()
-        for name in self._engine._attached:
-            table, source = self._engine._open_table(name)
-            hidden = unnamed(table.hidden_columns, [Statement(self._text)])
+        cursor = self._engine.cursor()
+        for name in self._engine.attached_tables():
+            table, source = self._engine.catalog.open_table(name)
+            hidden = unnamed(table.hidden_columns, [Statement(self.text)])
             cursor.register("tidemark:empty", readable(source).schema.empty_table().drop_columns(hidden))
-            for view in _views(name):
+            for view in view_names(name):
                 cursor.execute(f'DROP VIEW IF EXISTS {view}; CREATE TABLE {view} AS FROM "tidemark:empty"')
         return cursor
 

@@ -9,9 +9,8 @@ import struct
 import sys
 import threading
 import warnings
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from typing import Any, BinaryIO
 
 import duckdb
@@ -19,13 +18,11 @@ import pyarrow as pa
 from pyarrow import flight
 
 from tidemark._client import errors
-from tidemark._client.connection import Connection, Description, encode
-from tidemark._client.database import Database
+from tidemark._client.connection import Connection, encode
 from tidemark._client.warnings import ResultWarning
 from tidemark._engine.engine import Engine
 from tidemark._engine.lake.lakes import Lakes
 from tidemark._engine.library import OLDEST_DUCKDB
-from tidemark._engine.plainviews import PlainViews
 from tidemark._engine.syntax.parser import serialize_both
 from tidemark._engine.syntax.statement import Statement
 from tidemark._engine.tables import Tables
@@ -33,6 +30,7 @@ from tidemark._server.postgres.dialect import needs_objects
 from tidemark._server.postgres.known import KnownTables
 from tidemark._server.postgres.query import PostgresQuery
 
+from .catalog import WorkerCatalog
 from .engines import Engines, WorkerEngine, plain_tables, query_of_write
 from .kept import MAX_ROWS
 from .query import Query
@@ -68,7 +66,7 @@ class _NodeConnection(Connection):
         options = self.options(timeout=None)
         return self.on_any_node(lambda client: client.do_get(ticket, options))
 
-    def _probe(self, address: str) -> None:
+    def probe(self, address: str) -> None:
         """Every address leads to the same node."""
 
 
@@ -78,14 +76,11 @@ class Worker:
             if int(module.__version__.partition(".")[0]) < oldest:
                 sys.exit(f"it has {module.__name__} {module.__version__}, and version {oldest} or later is needed")
         connection = _NodeConnection(socket)
-        self._database = Database(connection, False)
+        self._catalog = WorkerCatalog(connection)
         self._lakes = Lakes(connection, memory // _KEPT_SHARE)
         self._memory = memory
         self._replies = replies
         self._known = KnownTables(connection)
-        # These are of the running statement's caller.
-        self._listed: list[str] | None = None
-        self._found: Tables | None = None
         self._view_engine: WorkerEngine | None = None
         self._warnings: queue.SimpleQueue[str] = queue.SimpleQueue()  # DuckDB's threads add some too
 
@@ -102,21 +97,20 @@ class Worker:
                 engines.discard()
                 line = requests.get()
             request = json.loads(line)
+            self._catalog.begin_request()
             if "view" in request:
                 self._answer_view(request["view"])
             else:
                 self._answer_statement(engines, request)
 
     def _answer_statement(self, engines: Engines, request: dict[str, Any]) -> None:
-        self._listed = None
-        self._found = None
         has_failed = False
         try:
             has_catalog = bool(request.get("postgres")) and needs_objects(Statement(request["query"]))
             plain = self._plain_tables(request, engines.attached(), has_catalog)
             engine = engines.take(plain)
             engine.has_catalog = has_catalog
-            engine.kept.may_copy = self._found is not None and not request.get("describe")
+            engine.kept.may_copy = self._catalog.found is not None and not request.get("describe")
             self._answer(engine, request)
             self._send(b"D", b"")
         except Exception as error:  # noqa: BLE001
@@ -124,21 +118,6 @@ class Worker:
             self._send(b"E", json.dumps(_described(error)).encode())
         self._lakes.cache.end_plans(keeps_files=not has_failed)  # a file may have been damaged
         engines.finish(has_failed)
-
-    def _list_tables(self, database: str | None) -> list[str]:
-        if database is not None:
-            return self._database._sql_tables(database)
-        if self._listed is None:
-            self._listed = self._database._sql_tables(None)
-        return self._listed
-
-    def _find_tables(self, names: set[str], check: list[str]) -> Tables:
-        """Answers the steps of a plain query from the call that has chosen its database."""
-        found = self._found
-        if found is not None and (found.asked is None or names.issubset(found.asked)):
-            return found
-        self._found = found and replace(found, fingerprint=None)  # which does not cover the other names
-        return self._database._find_tables(names, check)
 
     def _plain_tables(self, request: dict[str, Any], attached: list[str], has_catalog: bool) -> Tables | None:
         """Returns the tables of a request if it leaves its database as it is, apart from their views and copies."""
@@ -151,24 +130,15 @@ class Worker:
         of_write = query_of_write(text)
         if session and of_write is None:
             serialize_both(text)  # PostgresQuery needs the verbose form
-        plain = plain_tables(of_write or text, lambda names: self._database._find_tables(names, attached, MAX_ROWS), has_catalog)
+        plain = plain_tables(of_write or text, lambda names: self._catalog.find_tables(names, attached, MAX_ROWS), has_catalog)
         # A write must not read a state from before its start, and no fingerprint covers the catalog.
         if of_write is None and not has_catalog:
-            self._found = plain
+            self._catalog.found = plain
         return plain
 
     def _new_engine(self, **settings: str) -> WorkerEngine:
-        engine = WorkerEngine(
-            self._list_tables,
-            self._database._plain_views,
-            self._find_tables,
-            self._database._open,
-            _current_views,
-            self._lakes,
-            can_warn=False,
-            kept_bytes=self._memory // _KEPT_SHARE,
-        )
-        cursor = engine._cursor()
+        engine = WorkerEngine(self._catalog, self._lakes, kept_bytes=self._memory // _KEPT_SHARE)
+        cursor = engine.cursor()
         for name, value in {
             "memory_limit": f"'{(self._memory - _INTERPRETER_BYTES) * 3 // 4} bytes'",
             "temp_directory": "''",
@@ -203,9 +173,9 @@ class Worker:
             self._send_rows(*query.run(values))
         if request.get("describe") and values is None:
             self._send(b"P", query.parameters().serialize())
-        found = self._found
+        found = self._catalog.found
         if found and found.asked and found.fingerprint:
-            texts = [query._text, *(view.document["query"] for view in found.views.values())]
+            texts = [query.text, *(view.document["query"] for view in found.views.values())]
             if all(is_repeatable(Statement(text)) for text in texts):
                 self._send(b"C", encode({"names": sorted(found.asked), "fingerprint": found.fingerprint}))
 
@@ -221,7 +191,7 @@ class Worker:
         try:
             from tidemark._server.views.task import answer  # most workers never need it
 
-            document, rows = answer(engine._cursor(), self._database, task)
+            document, rows = answer(engine.cursor(), self._catalog, task)
             self._send(b"W", encode(document))
             self._send_rows(*rows)
             engine.end_statement()
@@ -256,12 +226,6 @@ class Worker:
 
 def _decoded(stream: str | None) -> pa.Table | None:
     return pa.ipc.open_stream(base64.b64decode(stream)).read_all() if stream else None
-
-
-def _current_views(views: PlainViews, describe: Callable[[str], Description]) -> PlainViews:
-    from tidemark._server.views.plain import current_views  # most workers never need it
-
-    return current_views(views, describe)
 
 
 def _read_requests(requests: queue.SimpleQueue[bytes]) -> None:
