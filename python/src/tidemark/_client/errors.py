@@ -127,6 +127,8 @@ def _translate(cause: Exception) -> Error:
     if prefix:
         kind = _BY_STATUS.get(prefix[1], kind)
     reasons = _reasons(text)
+    if reasons and kind is Error:  # only refusals have any, but pyarrow calls the end of a DoPut an internal error
+        kind = InvalidError
     if "outdated" in reasons:
         kind = OutdatedError
     error = kind(f"{message}. {_ADVICE[kind]}" if kind in _ADVICE else message)

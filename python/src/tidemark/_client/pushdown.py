@@ -12,7 +12,7 @@ from .expression import Call, Column, Literal, Node, columns_of, decode, operand
 from .lazy import pc
 from .quoting import quote_name, quote_text
 
-_MAX_BYTES = 200_000  # below the server's limit
+MAX_FILTER_BYTES = 200_000  # below the server's limit
 _COMPARISONS = {
     "equal": "=",
     "not_equal": "<>",
@@ -53,7 +53,7 @@ def translate(expression: pc.Expression) -> Pushdown:
             text = _condition(condition)
         except (_UntranslatableError, pa.ArrowException, LookupError, TypeError, AttributeError):  # unknown options
             continue
-        if size + len(text.encode()) <= _MAX_BYTES:
+        if size + len(text.encode()) <= MAX_FILTER_BYTES:
             texts.append(text)
             size += len(text.encode())
     return Pushdown(" AND ".join(texts) or None, len(texts) == len(conditions), columns_of(root))
@@ -92,18 +92,19 @@ def _condition(node: Node) -> str:
         case Call("is_in", (Column() as column,), options) if options["null_matching_behavior"].as_py() == _MATCH_NULLS:
             values = options["value_set"].values
             nulls = "IS NULL OR" if values.null_count else "IS NOT NULL AND"  # Arrow's is_in is never null
-            return f"({_operand(column)} {nulls} {_membership(column, values)})"
+            return f"({_operand(column)} {nulls} {membership(column, values)})"
         case Call(
             "if_else", (Call("is_valid", (Column() as column,)), Call("is_in", (tested,), options), Literal(other))
         ):
             # DuckDB's form of SQL's IN.
             values = options["value_set"].values
             if tested == column and not other.is_valid and len(values) > values.null_count:
-                return _membership(column, values)
+                return membership(column, values)
     raise _UntranslatableError
 
 
-def _membership(column: Column, values: pa.Array) -> str:
+def membership(column: Column, values: pa.Array) -> str:
+    """Returns the filter for rows that have one of the values that are not null."""
     literals = [_literal(value) for value in values if value.is_valid]
     return f"{_operand(column)} IN ({', '.join(literals)})" if literals else "FALSE"
 

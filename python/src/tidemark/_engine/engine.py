@@ -1,8 +1,10 @@
 """Runs DuckDB in this process over the tables that a query names."""
 
+import random
 import re
 import sys
 import threading
+import time
 import warnings
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -38,7 +40,7 @@ from tidemark._engine.syntax.target import (
     resolve,
     target_of,
 )
-from tidemark._engine.write.change import Change, parse_change
+from tidemark._engine.write.change import ROWS, Change, parse_change
 from tidemark._engine.write.insert import Write, store
 from tidemark._engine.write.view import changed_settings, standalone_query, with_column_names
 
@@ -62,6 +64,7 @@ _STALE_READS = """set variable "stale_reads" = 'true'::boolean"""
 _INTERNAL_TABLE = re.compile("__(old|new|load)_")
 _TRANSACTION_WORDS = {"begin": True, "start": True, "commit": False, "end": False, "rollback": False, "abort": False}
 _MAX_ATTEMPTS = 20  # of a statement whose rows others change meanwhile
+_MAX_PAUSE_SECONDS = 1.0  # before its next attempt
 _MISSING_TABLE = re.compile(r"Table with name (.*?) does not exist")
 _BLOCKED_TABLE = re.compile(r'Table with name "?__tidemark_outdated_([0-9]+)')
 
@@ -78,11 +81,6 @@ class _Prepared:
 def engine_for(connection: Connection, progress: bool) -> Engine:
     """Returns the engine of `db.sql`."""
     return Engine(ServerCatalog(connection, progress), Lakes(connection), store=partial(store, connection))
-
-
-def changed_by(write: object) -> str:
-    """Returns the table whose stored rows a statement changes, or nothing."""
-    return write.name if isinstance(write, Change) else ""
 
 
 def _refuse_cut(reason: str) -> None:
@@ -105,6 +103,12 @@ def _uncut(frame: Any) -> Any:
     for reason in filter(None, (cut_nanoseconds(chunk) for column in columns for chunk in column.chunks)):
         _refuse_cut(reason)
     return frame
+
+
+def _may_be_stream(frame: Any) -> bool:
+    """Reports whether a second read could miss the rows that the first has taken."""
+    is_frame = is_instance(frame, "pandas", "DataFrame") or is_instance(frame, "polars", "DataFrame", "LazyFrame")
+    return not (is_frame or isinstance(frame, Table | pa.Table | pa.RecordBatch))
 
 
 class Engine:
@@ -174,14 +178,14 @@ class Engine:
                 self._root.close()
 
     def query(
-        self, query: str, parameters: Any, frames: Mapping[str, Any], changed: str = ""
+        self, query: str, parameters: Any, frames: Mapping[str, Any], change: Change | None = None
     ) -> duckdb.DuckDBPyRelation:
-        """Returns the result of the last statement, which gets the parameters. changed is as for `_run`."""
+        """Returns the result of the last statement, which gets the parameters. change is as for `_run`."""
         frames = {name: _portable(frame) for name, frame in frames.items()}
         *first, last = split(query) or [Statement(query)]
         for statement in first:
             self._run(statement, None, frames)
-        return self._run(last, parameters, frames, changed)
+        return self._run(last, parameters, frames, change)
 
     def find_change(
         self, statement: Statement, frames: Mapping[str, Any], types_parameters: bool = False, rounds: bool = False
@@ -348,32 +352,37 @@ class Engine:
         return self._prepare(statement, self.tables_for(statement), {}, lambda _: None, has_rows=False).cursor
 
     def _write(self, statement: Statement, write: Write | Change, parameters: Any, frames: Mapping[str, Any]) -> duckdb.DuckDBPyRelation:
-        """Runs a change again if others have changed its rows meanwhile."""
+        """Runs a statement again if others have changed its rows or replaced its table meanwhile."""
         if self._store is None:
             raise InvalidError("a statement that writes must be the last of its call; nothing was changed")
-        changed = changed_by(write)
-        if changed:
+        if isinstance(write, Change):
             frames = {name: _uncut(frame) for name, frame in frames.items()}
-
-        def run(text: str, values: Any, more: Mapping[str, Any] | None = None) -> duckdb.DuckDBPyRelation:
-            return self._run(Statement(text), values, {**frames, **(more or {})}, changed)
-
+        with self._lock:
+            may_read_stream = any(map(_may_be_stream, [*frames.values(), *self._frames.values()]))
         for _ in range(_MAX_ATTEMPTS):
+            began = time.monotonic()
             try:
-                return self._store_rows(self._store, write, *write.compute(run, parameters))
+                return self._attempt(self._store, write, parameters, frames)
             except InvalidError as error:
                 if "conflict" not in error.reasons:
                     raise
-                change = self.find_change(statement, frames)
-                if change is None:
+                # Clients that repeat their statements in step would meet again.
+                time.sleep(random.uniform(0, min(2 * (time.monotonic() - began), _MAX_PAUSE_SECONDS)))
+                again = None if may_read_stream else self.find_write(statement, frames)
+                if again is None:
                     raise AbortedError(str(error)) from None
-                write = change
+                write = again
         raise AbortedError("other writes have kept changing the statement's rows, so it has changed none. `tidemark sql` can make them wait")
 
-    def _store_rows(
-        self, store: Callable[[Document, Rows], int], write: Write | Change, request: Document, rows: Rows
+    def _attempt(
+        self, store: Callable[[Document, Rows], int], write: Write | Change, parameters: Any, frames: Mapping[str, Any]
     ) -> duckdb.DuckDBPyRelation:
         """Returns the rows of RETURNING, or else the count."""
+
+        def run(text: str, values: Any, more: Mapping[str, Any] | None = None) -> duckdb.DuckDBPyRelation:
+            return self._run(Statement(text), values, {**frames, **(more or {})}, write if isinstance(write, Change) else None)
+
+        request, rows = write.compute(run, parameters)
         cursor = self.cursor()
         if not (isinstance(write, Change) and write.has_returning):
             return cursor.sql(f"SELECT {store(request, rows):d}::BIGINT AS count")
@@ -383,27 +392,31 @@ class Engine:
         return cursor.from_arrow(whole.select(range(write.returned_from, len(schema))))
 
     def _run(
-        self, statement: Statement, parameters: Any, frames: Mapping[str, Any], changed: str = ""
+        self, statement: Statement, parameters: Any, frames: Mapping[str, Any], change: Change | None = None
     ) -> duckdb.DuckDBPyRelation:
-        """changed is the table whose rows the result will change. It may be outdated, so that it can be mended, and no value may be cut."""
+        """change is the one whose query the statement is. Its table may be outdated, so that it can be mended, and no value may be cut."""
         if write := self.find_write(statement, frames):
             return self._write(statement, write, parameters, frames)
         if statement.keyword(0) in _TRANSACTION_WORDS:
             self._has_begun = _TRANSACTION_WORDS[statement.keyword(0)]
         tables = self.tables_for(statement)
         text = _text_to_run(statement, tables.names_with_views)
-        report_cut = _refuse_cut if changed else self._cut_reporter()
+        report_cut = _refuse_cut if change else self._cut_reporter()
         prepared = self._prepare(statement, tables, frames, report_cut)
         cursor, found = prepared.cursor, prepared.found
         opened = list(found.opened.values())
         parameters = exact_parameters(cursor, parameters, report_cut)
         check_constants(statement, [source.schema for _, source in opened], parameters, self.reads_postgres)
-        blocked = self._refuse_outdated(cursor, found.statements, [each for each in opened if each[0].name != full_name(changed)])
+        blocked = self._refuse_outdated(cursor, found.statements, [each for each in opened if not change or each[0].name != change.name])
         described = [table for table, _ in opened]
         text = for_columns(text, found.statements, described, parameters, self.search_path, prepared.collations, found.views)
         prepared.collations.check_unscanned(cursor)
         try:
-            result = cursor.sql(text, params=parameters)
+            result = None
+            if change and ROWS in frames and not any(map(_may_be_stream, found.frames.values())):
+                result = change.run_by_keys(cursor, text, parameters, report_cut)
+            if result is None:
+                result = cursor.sql(text, params=parameters)
         except sys.modules["duckdb"].CatalogException as error:
             if missing := _BLOCKED_TABLE.search(str(error)):
                 refuse_outdated(blocked[int(missing[1])])

@@ -18,11 +18,12 @@ from tidemark._engine.types import readable_schema
 
 from .casts import TextColumn, assigned, text_columns_of
 from .changequery import END_MARK, TARGET, ChangeQuery
+from .lookup import KeyLookup
 
 if TYPE_CHECKING:
     import duckdb
 
-_ROWS = "tidemark:rows"
+ROWS = "tidemark:rows"  # the frame with the rows of the changed table
 _PENDING = "tidemark:pending"
 
 RunWithFrames = Callable[[str, Any, Mapping[str, Any]], "duckdb.DuckDBPyRelation"]
@@ -68,6 +69,7 @@ class Change:
         types = (str(kind) for kind in cursor.from_arrow(schema.empty_table()).types)
         names = {name: kind.replace("FLOAT", "REAL", kind.startswith("FLOAT")) for name, kind in zip(schema.names, types, strict=True)}
         self._query = ChangeQuery(found, self._table, names, types_parameters, rounds)
+        self._key_types = {name: names[name] for name in self._table.primary_key}
         self.name = self._table.name
         self.pending: pa.Table | None = None  # rows that replace those of their keys, and that the table lacks so far
         self.text_columns: Sequence[TextColumn] = ()
@@ -79,7 +81,7 @@ class Change:
     def compute(self, run: RunWithFrames, parameters: Any) -> tuple[Document, Rows]:
         """Returns the request to the server, and its rows. run gives the result of a query with parameters and frames."""
         table, query = self._table, self._query
-        frames: dict[str, Any] = {_ROWS: self._rows()}
+        frames: dict[str, Any] = {ROWS: self._rows()}
         if self.pending:
             frames[_PENDING] = self.pending.cast(readable_schema(table.schema))
         relation = run(self._with_positions(), parameters, frames)
@@ -103,6 +105,14 @@ class Change:
         }
         return request, rows_of(relation.project(", ".join(named)))
 
+    def run_by_keys(
+        self, cursor: duckdb.DuckDBPyConnection, text: str, parameters: Any, report_cut: Callable[[str], None]
+    ) -> duckdb.DuckDBPyRelation | None:
+        """Takes the query of `compute` as it is about to run. Returns None unless it can read only the keys that its source has."""
+        if not (self._key_types and self._query.has_join):
+            return None
+        return KeyLookup(cursor, self._source, self._key_types, report_cut).run(Statement(text), parameters, ROWS)
+
     def _rows(self) -> Table:
         """A log is read as it was before the statement's subqueries, which must not miss a row that it changes."""
         source = self._source
@@ -117,7 +127,7 @@ class Change:
         statement = Statement(self.text)
         opening = statement.words.index("(", statement.words.index(TARGET))
         constants = "".join(f", 0::BIGINT AS {quote_name(name)}" for name in POSITION if self._source.keyed)
-        source = quote_name(_ROWS)
+        source = quote_name(ROWS)
         if self.pending:
             key = ", ".join(map(quote_name, self._table.primary_key))
             source = f"(SELECT * FROM {source} ANTI JOIN {quote_name(_PENDING)} USING ({key}) UNION ALL BY NAME FROM {quote_name(_PENDING)})"

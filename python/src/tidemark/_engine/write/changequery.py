@@ -5,7 +5,6 @@ Each value has a column of its own in each action, so that DuckDB rounds none to
 """
 
 import re
-from collections.abc import Iterator
 from dataclasses import replace
 
 import pyarrow as pa
@@ -14,7 +13,7 @@ from tidemark._client.connection import Description, Document
 from tidemark._client.errors import InvalidError
 from tidemark._client.quoting import quote_name
 from tidemark._client.scan import POSITION
-from tidemark._engine.syntax.clauses import MATCHED, MERGE, NEW, NOTHING, UNMATCHED, UPDATE, Clause, Clauses, Part
+from tidemark._engine.syntax.clauses import MATCHED, MERGE, NEW, NOTHING, UNMATCHED, UPDATE, Clause, Clauses
 from tidemark._engine.syntax.statement import Statement
 from tidemark._engine.syntax.target import DELETE, INSERT
 
@@ -25,7 +24,6 @@ END_MARK = "BOOLEAN[][][]"  # the type of a column after those that an INSERT na
 
 _VOLATILE = {"random", "uuid", "uuidv4", "uuidv7", "gen_random_uuid", "clock_timestamp"}
 _COMPUTING = {"+", "*", "/", "("}
-_MAX_FILTERED_ROWS = 1000
 _PARAMETER = re.compile(r"\$\w+")
 
 
@@ -55,7 +53,6 @@ class ChangeQuery:
         self._types_parameters = types_parameters
         self._alias = quote_name(found.target.alias or found.target.path[-1])
         self._source = found.source
-        self._target_rows = quote_name(TARGET)
         self._condition = found.condition
         self._clauses = found.clauses
         # These have the expressions over the joined rows, and those over the source alone, by their names.
@@ -70,6 +67,7 @@ class ChangeQuery:
         self._check_references()
         if found.target.command == INSERT:
             self._as_merge()
+        self.has_join = bool(self._source and self._condition)  # of the table with other rows
         self.text = self._query()
 
     def _check_references(self) -> None:
@@ -100,8 +98,6 @@ class ChangeQuery:
         if found.has_conflict and not found.clauses and key:  # the first row of each key decides
             source = f"SELECT * FROM ({source}) QUALIFY row_number() OVER (PARTITION BY {', '.join(key)} ORDER BY {_own('number')}) = 1"
         self._condition = self._conflict_condition()
-        if self._condition and (filters := " AND ".join(self._key_filters(fields))):
-            self._target_rows = f"(SELECT * FROM {self._target_rows} WHERE {filters})"
         self._source = f"({source}) AS excluded"
         raw = {f"excluded.{name}".lower(): f"excluded.{value}" for name, value in given.items()}
 
@@ -137,21 +133,6 @@ class ChangeQuery:
             if is_bare and column < len(fields):
                 texts[at + 1] = f"{statement.tokens[at + 1].text}::{self._types[fields[column].name]}"
         return statement.replaced(texts).text
-
-    def _key_filters(self, fields: list[pa.Field]) -> Iterator[str]:
-        """Lets the scan read only the keys that VALUES gives as constants. A join alone would read the whole table."""
-        statement = Statement(self._typed_rows(fields))
-        rest = Part(statement, 0, len(statement.tokens))
-        if not rest.take("values"):
-            return
-        rows = [row.parenthesized().items() for row in rest.items()]
-        if len(rows) > _MAX_FILTERED_ROWS or any(len(row) != len(fields) for row in rows):
-            return
-        for at, field in enumerate(fields):
-            values = [row[at].text for row in rows]
-            if field.name in self._table.primary_key and not any("(" in Statement(value).words for value in values):
-                constants = ", ".join(self._as_stored(f"{value}\n", field.name) for value in values)
-                yield f"{quote_name(field.name)} IN ({constants})"
 
     def _conflict_condition(self) -> str:
         """Returns nothing if the table's rows do not matter."""
@@ -267,7 +248,7 @@ class ChangeQuery:
         kind = [["INNER", "RIGHT"], ["LEFT", "FULL"]][self._has(NEW)][self._has(UNMATCHED)]
         is_new = "true"
         if self._condition:
-            source += f"\n{kind} JOIN {self._target_rows} AS {self._alias} ON ({self._condition}\n)"
+            source += f"\n{kind} JOIN {quote_name(TARGET)} AS {self._alias} ON ({self._condition}\n)"
             is_new = f"NOT {self._alias}.{_HAS_TARGET}"
         joined = f"SELECT {self._choice(False)} AS {_OLD_ACTION}, {is_new} AS {_IS_NEW}{_list(self._joined)}, {alias}.* FROM {source}"
         values = "".join(f", {name}" for name in self._joined) + _list(self._inserted)

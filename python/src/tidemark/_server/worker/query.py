@@ -13,7 +13,7 @@ from tidemark._client.errors import InvalidError, NotFoundError
 from tidemark._client.quoting import quote_text
 from tidemark._engine.attachments import view_names
 from tidemark._engine.checks.hidden import unnamed
-from tidemark._engine.engine import Engine, changed_by
+from tidemark._engine.engine import Engine
 from tidemark._engine.names import in_duckdb_terms, may_name_a_catalog
 from tidemark._engine.result import Rows, check_types, rows_of, without_dictionaries
 from tidemark._engine.syntax.clauses import changed_table
@@ -197,7 +197,7 @@ class Query:
         return cursor
 
     def _relation(self, text: str, parameters: dict[str, Any] | None, frames: Mapping[str, Any] | None = None) -> duckdb.DuckDBPyRelation:
-        relation = self._engine.query(text, parameters, frames or {}, changed_by(self.write))
+        relation = self._engine.query(text, parameters, frames or {}, self.write if isinstance(self.write, Change) else None)
         if relation is None:
             raise InvalidError(_NO_QUERY)
         check_types(relation)
