@@ -125,10 +125,11 @@ func (n *jobStage) newSQLWorkers() *sqlpool.Pool {
 func (n *listenerStage) serveSQLWorkers(finished func(call, code string, took time.Duration)) {
 	pool := n.sqlWorkers
 	catalog := flightserver.NewAction("Get the tables of PostgreSQL's catalog: {known}", sqlsession.CatalogTables(n.tableService))
+	constants := flightserver.NewAction("Read the constants of a statement for their columns: {name, constants, ...}", n.sql.Writes().ReadConstants)
 	reads := flightserver.NewForWorkers(flightserver.Options{
 		Tables: n.tableService, Meta: n.meta, Memory: n.memory, Finished: finished, Log: n.log,
 		ServerOptions: grpcauth.DelegateOptions(n.security.Quotas()),
-		Actions:       map[string]flightserver.Action{sqlsession.ActionCatalogTables: catalog},
+		Actions:       map[string]flightserver.Action{sqlsession.ActionCatalogTables: catalog, sqlwrite.ActionReadConstants: constants},
 	})
 	n.serve("the SQL workers", func() error { return reads.Serve(pool.Listener()) }, func(ctx context.Context) error {
 		pool.Close()

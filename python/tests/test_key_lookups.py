@@ -153,7 +153,8 @@ class ConflictTest(ServerTest):
     def test_a_statement_runs_again_if_another_client_has_changed_its_row(self) -> None:
         other = self.enterContext(tidemark.connect())
         compute = Change.compute
-        for name, options in ("keyed", {"primary_key": "k"}), ("log", {}):
+        kinds: dict[str, Any] = {"keyed": {"primary_key": "k"}, "log": {}}
+        for name, options in kinds.items():
             self.db.write(self.name + name, {"k": [1], "n": [0]}, **options)
             increment = f"update {self.name}{name} set n = n + 1"
             rivals = [increment]

@@ -68,6 +68,9 @@ class StoredTypes(unittest.TestCase):
                     types, _, notices = run(f"with a as (select {value} as x from s.t) select * from a")
                     self.assertEqual((types, notices), ([kind], []))
 
+    def test_a_view_that_duckdb_1_has_stored_may_have_a_lambda_with_an_arrow(self) -> None:
+        self.assertEqual(run("select list_transform([n], x -> x + 1) as l from s.t")[1], [([4],), ([5],)])
+
     def test_a_part_of_a_date_keeps_its_text_and_its_group(self) -> None:
         query = "select date_part('year', ended) as y, date_part('year', ended)::text as t, 'y' || date_part('year', ended) as l from s.t group by 1"
         self.assertEqual(run(query), (["DOUBLE", "VARCHAR", "VARCHAR"], [(2026, "2026", "y2026")], []))

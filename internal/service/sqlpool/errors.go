@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/units"
@@ -44,6 +46,8 @@ func timeoutError(limit time.Duration) error {
 type failure struct {
 	Kind    string `json:"kind"`
 	Message string `json:"message"`
+	// SQLState is PostgreSQL's code, if the worker knows a more exact one than that of the kind.
+	SQLState string `json:"sqlstate"`
 }
 
 var failureKinds = map[string]tableservice.Kind{
@@ -65,7 +69,26 @@ func (f failure) err(tooLarge error) error {
 	if f.Kind == "MemoryError" {
 		return tooLarge
 	}
-	return tableservice.Errorf(failureKinds[f.Kind], "%.4000s", f.Message)
+	err := tableservice.Errorf(failureKinds[f.Kind], "%.4000s", f.Message)
+	if !sqlStateForm.MatchString(f.SQLState) {
+		return err
+	}
+	return flightrpc.WithReasons(err, flightrpc.Reason{Code: sqlStateReason + f.SQLState})
+}
+
+// sqlStateReason begins the reason that has an error's SQLSTATE. As a reason, that also reaches a node that has forwarded the statement.
+const sqlStateReason = "sqlstate_"
+
+var sqlStateForm = regexp.MustCompile(`^[0-9A-Z]{5}$`)
+
+// SQLState returns PostgreSQL's code for the error of a worker on any node. It is "" if the worker gave none, and for other errors.
+func SQLState(err error) string {
+	for _, reason := range flightrpc.ReasonsOf(err) {
+		if code, found := strings.CutPrefix(reason.Code, sqlStateReason); found {
+			return code
+		}
+	}
+	return ""
 }
 
 var outcomes = map[tableservice.Kind]string{tableservice.Canceled: "canceled", tableservice.TimedOut: "timeout", tableservice.Exhausted: "memory"}

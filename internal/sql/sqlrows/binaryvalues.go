@@ -50,7 +50,7 @@ func newBinaryParser(column arrow.Field, zone *time.Location) Parser {
 			return nil, errorf("22P03", "the value for column %q is wrong: %v", column.Name, err)
 		}
 		if row, err = parse(row, text); err != nil {
-			return nil, misfit(column, text)
+			return nil, Misfit(column, text)
 		}
 		return row, nil
 	}

@@ -96,7 +96,7 @@ func (b *Builder) Append(texts [][]byte) (err error) {
 				return err
 			}
 			if err != nil {
-				return misfit(b.columns[i], text)
+				return Misfit(b.columns[i], text)
 			}
 		case b.columns[i].Nullable:
 			cells = rowcodec.AppendCell(cells, nil)
@@ -109,7 +109,8 @@ func (b *Builder) Append(texts [][]byte) (err error) {
 	return nil
 }
 
-func misfit(column arrow.Field, text []byte) error {
+// Misfit returns the error for a text that the [Parser] of a column has refused.
+func Misfit(column arrow.Field, text []byte) error {
 	return errorf(SQLState(arrowcast.WhyRefused(string(text), column.Type)), "the value %s does not fit column %q, %s", arrowtext.Quote(string(text)), column.Name, describe(column))
 }
 

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"math"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
@@ -30,6 +29,9 @@ func timestampParser(t *arrow.TimestampType, zone *time.Location) Parser {
 		if longer, err := parse(row, text); err == nil {
 			return longer, nil
 		}
+		if local, named, found := cutZoneName(text); found {
+			return fixedParser(&arrow.TimestampType{Unit: t.Unit, TimeZone: named}, lossless, isISO)(row, local)
+		}
 		instant, err := time.Parse("2006-01-02 15:04:05-07:00:00", string(text)) // many zones once had an offset with seconds
 		if err != nil {
 			return nil, err
@@ -38,31 +40,18 @@ func timestampParser(t *arrow.TimestampType, zone *time.Location) Parser {
 	}
 }
 
-// intervalForm matches what PostgreSQL and DuckDB print, and what drivers send.
-var intervalForm = regexp.MustCompile(`^(?:([+-]?\d{1,8}) years? )?(?:([+-]?\d{1,8}) mon(?:th)?s? )?(?:([+-]?\d{1,9}) days? )?` +
-	`(?:([+-]?\d+:[0-5]\d:[0-5]\d(?:\.\d{1,6})?|[+-]?\d+(?:\.\d{1,6})? seconds?|[+-]?\d+ microseconds?) )?$`)
-
-func parseInterval(text []byte) (v arrow.MonthDayNanoInterval, _ error) {
-	parts := intervalForm.FindStringSubmatch(string(text) + " ")
-	if parts == nil {
-		return v, errValue
+// cutZoneName divides a time that ends with a zone such as Europe/Berlin. The abbreviations depend on PostgreSQL's settings.
+func cutZoneName(text []byte) (local []byte, zone string, found bool) {
+	local, name, _ := bytes.CutLast(text, []byte(" "))
+	zone = string(name)
+	if !strings.Contains(zone, "/") && zone != "GMT" {
+		return nil, "", false
 	}
-	amount := func(part int) int32 {
-		n, _ := strconv.ParseInt(parts[part], 10, 32) // an absent part is 0
-		return int32(n)
-	}
-	clock, unit, _ := strings.Cut(parts[4], " ")
-	switch {
-	case clock == "":
-		clock = "0"
-	case strings.HasPrefix(unit, "micro"):
-		clock += "us"
-	default:
-		clock = strings.Replace(strings.Replace(clock, ":", "h", 1), ":", "m", 1) + "s"
-	}
-	length, err := time.ParseDuration(clock)
-	return arrow.MonthDayNanoInterval{Months: 12*amount(1) + amount(2), Days: amount(3), Nanoseconds: int64(length)}, err
+	_, err := time.LoadLocation(zone)
+	return local, zone, err == nil && localTime.Match(local)
 }
+
+var localTime = regexp.MustCompile(`^[\d-]+([ T][\d:.]+)?$`)
 
 func appendInterval(row, text []byte) ([]byte, error) {
 	v, err := parseInterval(text)

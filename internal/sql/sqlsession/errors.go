@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 )
@@ -50,31 +50,6 @@ var codesOfKinds = map[tableservice.Kind]string{
 	tableservice.Unauthenticated: "28000", tableservice.Canceled: "57014", tableservice.TimedOut: "57014",
 }
 
-// codesOfDuckDB has the start of a message, a text in its first line, and the SQLSTATE. The first that matches counts.
-var codesOfDuckDB = [][3]string{
-	{"Parser Error", "", "42601"},
-	{"Binder Error", "Referenced column", "42703"},
-	{"Binder Error", "does not have a column", "42703"},
-	{"Binder Error", "Referenced table", "42P01"},
-	{"Binder Error", "Ambiguous", "42702"},
-	{"Binder Error", "GROUP BY", "42803"},
-	{"Binder Error", "function", "42883"},
-	{"Binder Error", "Cannot compare", "42883"},
-	{"Catalog Error", "Function with name", "42883"},
-	{"Catalog Error", "", "42704"},
-	{"Conversion Error", "out of range", "22003"},
-	{"Conversion Error", "", "22P02"},
-	{"Out of Range Error", "", "22003"},
-	{"Invalid Input Error", "by zero", "22012"},
-	{"Invalid Input Error", "is too long for", "22001"},
-	{"Invalid Input Error", "", "22023"},
-	{"Not implemented Error", "", "0A000"},
-	{"Permission Error", "", "42501"},
-}
-
-// largeInteger matches DuckDB's error for digits in quotes that overflow their type.
-var largeInteger = regexp.MustCompile(`convert string '\s*[+-]?\d+\s*' to U?INT`)
-
 // ErrorOf finds the SQLSTATE of any error.
 func ErrorOf(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
@@ -86,19 +61,8 @@ func ErrorOf(err error) *Error {
 	if errors.Is(err, auth.ErrSessionEnded) {
 		return &Error{Code: "28000", Message: err.Error()}
 	}
-	kind := tableservice.KindOf(err)
-	e := &Error{Code: cmp.Or(sqlrows.SQLState(err), codesOfKinds[kind]), Message: tableservice.Message(err)}
-	firstLine, _, _ := strings.Cut(e.Message, "\n")
-	for _, row := range codesOfDuckDB {
-		if kind == tableservice.Invalid && strings.HasPrefix(firstLine, row[0]) && strings.Contains(firstLine, row[1]) {
-			e.Code = row[2]
-			break
-		}
-	}
-	if e.Code == "22P02" && largeInteger.MatchString(firstLine) {
-		e.Code = "22003"
-	}
-	return e
+	code := cmp.Or(sqlpool.SQLState(err), sqlrows.SQLState(err), codesOfKinds[tableservice.KindOf(err)])
+	return &Error{Code: code, Message: tableservice.Message(err)}
 }
 
 // withOutcome adds a sentence that says what was changed before an error.

@@ -67,6 +67,7 @@ type boundParameter struct {
 	Type       string  `json:"type"`
 	Text       *string `json:"text"` // nil for a null
 	IsInferred bool    `json:"is_inferred"`
+	OID        uint32  `json:"oid"`
 }
 
 func describedParameters(types []uint32) []any {
@@ -99,7 +100,7 @@ func boundParameters(t tokens, types []uint32, values []pgtypes.Value) ([]any, e
 	}
 	parameters := make([]any, len(values))
 	for i, v := range values {
-		parameter := boundParameter{Type: pgtypes.InDuckDB(cmp.Or(v.OID, types[i])), IsInferred: v.IsInferred}
+		parameter := boundParameter{Type: pgtypes.InDuckDB(cmp.Or(v.OID, types[i])), IsInferred: v.IsInferred, OID: v.OID}
 		if !v.IsNull {
 			parameter.Text = &v.Text
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/format/sqllex"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 )
 
@@ -57,7 +58,7 @@ func (c *Session) answer(r *rows, st *statement, values []pgtypes.Value) error {
 	}
 	err = c.run(r, st, values)
 	// A value without a type is tried as text, which saves a request to a worker, but is ambiguous in places such as $1 + 1.
-	if err != nil && st.hasUntypedParameters() && strings.HasPrefix(err.Error(), "Binder Error") {
+	if err != nil && st.hasUntypedParameters() && strings.HasPrefix(sqlpool.SQLState(err), "42") {
 		if _, describeErr := c.describeIn(r.call.ctx, st); describeErr == nil {
 			err = c.run(r, st, values)
 		}

@@ -25,6 +25,14 @@ type byKey struct {
 // selectsRows reports whether it is an UPDATE or DELETE. It may be called on nil.
 func (k *byKey) selectsRows() bool { return k != nil && !k.inserts }
 
+// conditionColumns returns the number of constants at the start of a row that are compared, not assigned. It may be called on nil.
+func (k *byKey) conditionColumns() int {
+	if !k.selectsRows() {
+		return 0
+	}
+	return len(k.key)
+}
+
 var errNotByKey = invalid("without a SQL worker, UPDATE, DELETE and ON CONFLICT need a primary key, all of whose columns they name")
 
 func (i *insertion) changeByKey(ctx context.Context, a *Attempt, session Session, sets [][]pgtypes.Value) ([]int64, error) {
@@ -50,7 +58,7 @@ func (i *insertion) changeByKey(ctx context.Context, a *Attempt, session Session
 	c := &keyedChange{byKey: i.byKey, write: w, assignedColumns: assigned, states: map[string]*keyState{}}
 	given, err := c.survey(func(visit func(arrow.RecordBatch) error) error { return i.eachGiven(t, columns, session, sets, visit) })
 	if err != nil {
-		return nil, i.decline(failure(err, noRowChanged, false))
+		return nil, i.refuseOrDecline(err, noRowChanged)
 	}
 	counts, err := c.run(given, session, len(sets))
 	if err != nil && !MayHaveChanged(err) {

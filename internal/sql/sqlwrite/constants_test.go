@@ -1,6 +1,7 @@
 package sqlwrite
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -12,9 +13,10 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 )
 
-const refused = "(refused)"
+const refused, forDuckDB = "(refused)", "(left to DuckDB)"
 
 // inserted returns what PostgreSQL's clients read back of a constant in a column of a type, in a session two hours east of UTC.
+// It checks that a worker is told the same.
 func inserted(t *testing.T, columnType, constant string, isPostgres bool, parameters ...pgtypes.Value) string {
 	column, _ := defineColumn(t, Session{}, columnType)
 	columns := []arrow.Field{column}
@@ -23,10 +25,31 @@ func inserted(t *testing.T, columnType, constant string, isPostgres bool, parame
 	zone, err := time.LoadLocation("Etc/GMT-2")
 	require.NoError(t, err)
 	rows, err := d.insertion.convertOnce(columns, Session{Zone: zone, Parameters: parameters}, nil)
-	if err != nil {
-		return refused
+	result := forDuckDB
+	if _, isFinal := errors.AsType[refusedConstant](err); isFinal {
+		result = refused
+	} else if err == nil {
+		result = printed(t, column, rows.Column(0))
 	}
-	return printed(t, columns[0], rows.Column(0))
+	if result != "NULL" {
+		require.Equal(t, result, readForWorker(t, column, constant, isPostgres, parameters), constant)
+	}
+	return result
+}
+
+func readForWorker(t *testing.T, column arrow.Field, constant string, isPostgres bool, parameters []pgtypes.Value) string {
+	c := Constants{Constants: map[string][]string{column.Name: {constant}}, Zone: "Etc/GMT-2", IsPostgres: isPostgres}
+	for _, p := range parameters {
+		c.Parameters = append(c.Parameters, ConstantParameter{OID: p.OID, Text: &p.Text, IsInferred: p.IsInferred})
+	}
+	rows, err := c.read([]arrow.Field{column})
+	switch {
+	case err != nil:
+		return refused
+	case rows.Column(0).IsNull(0):
+		return forDuckDB
+	}
+	return printed(t, column, rows.Column(0))
 }
 
 func printed(t *testing.T, column arrow.Field, values arrow.Array) string {
@@ -39,37 +62,36 @@ func printed(t *testing.T, column arrow.Field, values arrow.Array) string {
 	return string(text)
 }
 
-// A constant that is refused here goes to a worker, which may round or cast it.
 func TestAConstantIsStoredExactlyOrRefused(t *testing.T) {
 	for _, c := range []struct{ column, constant, want string }{
 		{"int", "-7", "-7"},
 		{"int", "7.00", "7"},
 		{"int", "' 7 '", "7"},
 		{"int", "null", "NULL"},
-		{"int", "7.5", refused},
-		{"int", "2147483648", refused},
-		{"int", "true", refused},
-		{"bigint", "70000::smallint", refused},
+		{"int", "7.5", forDuckDB},
+		{"int", "2147483648", forDuckDB},
+		{"int", "true", forDuckDB},
+		{"bigint", "70000::smallint", forDuckDB},
 		{"real", "0.5", "0.5"},
-		{"real", "16777217", refused},
+		{"real", "16777217", forDuckDB},
 		{"double precision", "16777217", "16777217"},
 		{"double precision", "-0.0", "0"},
 		{"double precision", "'1e-400'", refused},
 		{"numeric(5, 2)", "1.5", "1.50"},
-		{"numeric(5, 2)", "1.505", refused},
-		{"numeric(5, 2)", "1000", refused},
-		{"numeric(5, 2)", "1.55::numeric(3, 1)", refused},
+		{"numeric(5, 2)", "1.505", forDuckDB},
+		{"numeric(5, 2)", "1000", forDuckDB},
+		{"numeric(5, 2)", "1.55::numeric(3, 1)", forDuckDB},
 		{"text", "'it''s'", "it's"},
 		{"text", `E'a\tb'`, "a\tb"},
 		{"text", "$q$'$$'$q$", "'$$'"},
 		{"text", "''", ""},
 		{"text", "1.50", "1.50"},
 		{"text", "TRUE", "true"},
-		{"text", "007", refused},
-		{"text", "1e3", refused},
-		{"text", "1.5::numeric(5, 2)", refused},
+		{"text", "007", forDuckDB},
+		{"text", "1e3", forDuckDB},
+		{"text", "1.5::numeric(5, 2)", forDuckDB},
 		{"bool", "'yes'", "t"},
-		{"bool", "1", refused},
+		{"bool", "1", forDuckDB},
 		{"bytea", `'\x00ff'`, `\x00ff`},
 		{"json", `'{"a": 1}'`, `{"a": 1}`},
 		{"json", "'{'", refused},
@@ -79,17 +101,28 @@ func TestAConstantIsStoredExactlyOrRefused(t *testing.T) {
 		{"timestamp", "date '2026-12-31'", "2026-12-31 00:00:00"},
 		{"timestamp", "timestamptz '2026-12-31 12:00:00+01'", "2026-12-31 13:00:00"},
 		{"timestamp", "timestamptz '2026-12-31 12:00:00.5-03:30'::timestamp", "2026-12-31 17:30:00.5"},
-		{"timestamp", "timestamptz '2026-12-31 12:00:00'", refused},
+		{"timestamp", "timestamptz '2026-12-31 12:00:00'", forDuckDB},
 		{"timestamp(0)", "'2026-12-31 12:00:00.5'", refused},
 		{"timestamptz", "'2026-12-31 12:00:00'", "2026-12-31 10:00:00+00"},
 		{"timestamptz", "'2026-12-31 12:00:00+01'", "2026-12-31 11:00:00+00"},
-		{"timestamptz", "timestamp '2026-12-31 12:00:00+01'", refused},
+		{"timestamptz", "timestamp '2026-12-31 12:00:00+01'", forDuckDB},
 		{"interval", "'1 year 2 days 01:30:00'", "1 year 2 days 01:30:00"},
-		{"interval", "'1.5 days'", refused},
+		{"interval", "'1.5 days'", "1 day 12:00:00"},
+		{"interval", "'@ 2 Weeks 90min -008 s ago'", "-14 days -01:29:52"},
+		{"interval", "'P1Y2M3DT4H5M6.5S'", "1 year 2 mons 3 days 04:05:06.5"},
+		{"interval", "'-1:30'", "-01:30:00"},
+		{"interval", "'1.5 months'", refused},
+		{"interval", "'1 hour 2 hours'", refused},
+		{"interval", "'0.0000001 seconds'", refused},
+		{"interval", "'3000000 hours'", refused},
+		{"interval", "'P'", refused},
+		{"timestamptz", "'2026-07-01 12:00 Europe/Berlin'", "2026-07-01 10:00:00+00"},
+		{"timestamptz", "'2026-07-01 12:00 Europe/Bergen'", refused},
+		{"int[]", "'[1]'", refused},
 		{"int[]", "array[1, null, -3]", "{1,NULL,-3}"},
 		{"int[]", "'{{1},{2}}'", refused},
 		{"text[]", `array['a"b', 'NULL', '']`, `{"a\"b","NULL",""}`},
-		{"text[]", "array[1]", refused},
+		{"text[]", "array[1]", forDuckDB},
 	} {
 		require.Equal(t, c.want, inserted(t, c.column, c.constant, true), "%s in %s", c.constant, c.column)
 	}
@@ -98,7 +131,7 @@ func TestAConstantIsStoredExactlyOrRefused(t *testing.T) {
 func TestConstantsThatDuckDBReadsDifferentlyAreLeftToIt(t *testing.T) {
 	for _, c := range []struct{ column, constant string }{{"bytea", `'\x00ff'`}, {"double", "0.1::float"}} {
 		require.NotEqual(t, refused, inserted(t, c.column, c.constant, true), c.constant)
-		require.Equal(t, refused, inserted(t, c.column, c.constant, false), c.constant)
+		require.Equal(t, forDuckDB, inserted(t, c.column, c.constant, false), c.constant)
 	}
 }
 
@@ -111,8 +144,11 @@ func TestAParameterIsConvertedFromItsOwnType(t *testing.T) {
 		{"int", pgtypes.Value{Text: "7"}, "7"},
 		{"int", pgtypes.Value{OID: pgtype.Int8OID, IsNull: true}, "NULL"},
 		{"int", pgtypes.Value{OID: pgtype.Float8OID, Text: "7"}, "7"},
-		{"bigint", pgtypes.Value{OID: pgtype.Float8OID, Text: "9007199254740993"}, refused},
-		{"int", pgtypes.Value{OID: pgtype.BoolOID, Text: "1"}, refused},
+		{"bigint", pgtypes.Value{OID: pgtype.Float8OID, Text: "9007199254740993"}, forDuckDB},
+		{"int", pgtypes.Value{OID: pgtype.BoolOID, Text: "1"}, forDuckDB},
+		{"timestamp", pgtypes.Value{Text: "2026-12-31 12:00:00+01"}, "2026-12-31 12:00:00"},
+		{"date", pgtypes.Value{OID: pgtype.DateOID, IsInferred: true, Text: "2026-12-31 -03:30"}, "2026-12-31"},
+		{"bool", pgtypes.Value{OID: pgtype.BoolOID, IsInferred: true, Text: "perhaps"}, refused},
 		{"bigint[]", pgtypes.Value{OID: pgtype.Int2ArrayOID, Text: "{1,2}"}, "{1,2}"},
 	} {
 		require.Equal(t, c.want, inserted(t, c.column, "$1", true, c.value), "%+v in %s", c.value, c.column)

@@ -1,11 +1,13 @@
 package sqlwrite
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 )
@@ -53,7 +55,7 @@ func failure(cause error, outcome string, mayHaveStored bool) error {
 	err := tableservice.Errorf(kind, "%.700s. %s", strings.TrimRight(message, ". \n"), outcome)
 	if coded, ok := errors.AsType[*pgtypes.Error](cause); ok {
 		err = codedError{code: coded.Code, err: err}
-	} else if code := sqlrows.SQLState(cause); code != "" {
+	} else if code := cmp.Or(sqlpool.SQLState(cause), sqlrows.SQLState(cause)); code != "" {
 		err = codedError{code: code, err: err}
 	}
 	if mayHaveStored {

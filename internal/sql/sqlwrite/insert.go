@@ -1,20 +1,15 @@
 package sqlwrite
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"iter"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
-	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
-	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -24,6 +19,8 @@ import (
 
 // maxInsertedBytes bounds the rows of an INSERT. They can be far larger than its text, which may repeat a parameter.
 const maxInsertedBytes = 8 * sqlrows.MaxBytes
+
+var errManyRows = invalidAs("54000", "the rows take more than %d bytes; insert fewer at once", maxInsertedBytes)
 
 // destination is the table of an INSERT or COPY, with the columns if the statement names them.
 type destination struct {
@@ -125,6 +122,19 @@ func (i *insertion) decline(err error) error {
 	return err
 }
 
+// refusedConstant is the error of a constant that a worker would refuse too.
+type refusedConstant struct{ error }
+
+func (e refusedConstant) Unwrap() error { return e.error }
+
+// refuseOrDecline takes an error of [insertion.convert], and says that nothing was changed.
+func (i *insertion) refuseOrDecline(err error, outcome string) error {
+	if _, isFinal := errors.AsType[refusedConstant](err); isFinal {
+		return failure(err, outcome, false)
+	}
+	return i.decline(failure(err, outcome, false))
+}
+
 // run returns the number of rows for each set of parameters.
 func (i *insertion) run(ctx context.Context, s *Service, session Session, sets [][]pgtypes.Value) (counts []int64, err error) {
 	err = s.Retry(ctx, noWorker{}, func(ctx context.Context, a *Attempt) (err error) {
@@ -158,7 +168,7 @@ func (i *insertion) insert(ctx context.Context, a *Attempt, session Session, set
 		return context.Cause(ctx)
 	})
 	if err != nil {
-		return 0, i.decline(failure(err, noRowStored, false))
+		return 0, i.refuseOrDecline(err, noRowStored)
 	}
 	write, err := a.openInsert(ctx, t, last.Schema(), false)
 	if err != nil {
@@ -184,7 +194,7 @@ func (s Session) add(ctx context.Context, write Statement, rows arrow.RecordBatc
 // convert passes each full batch to take, and returns the remaining rows, which may be none.
 func (i *insertion) convert(columns []arrow.Field, session Session, sets [][]pgtypes.Value, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
 	builder := sqlrows.NewBuilder(columns, session.Zone)
-	binder := binder{columns: columns, isPostgres: i.isPostgres, zone: session.Zone, assignments: map[typedColumn]assignment{}}
+	binder := newBinder(columns, session.Zone, i.isPostgres)
 	var number int64
 	size := 0
 	for parameters, row := range i.rowsOfSets(sets) {
@@ -195,10 +205,13 @@ func (i *insertion) convert(columns []arrow.Field, session Session, sets [][]pgt
 			err = builder.Append(texts)
 		}
 		if err != nil {
+			if refusal := binder.refusal(row, i.byKey.conditionColumns()); refusal != nil {
+				return nil, refusedConstant{located(refusal, "row", number)}
+			}
 			return nil, located(err, "row", number)
 		}
 		if size+builder.Size() > maxInsertedBytes {
-			return nil, invalidAs("54000", "the rows take more than %d bytes; insert fewer at once", maxInsertedBytes)
+			return nil, errManyRows
 		}
 		if builder.IsFull() {
 			size += builder.Size()
@@ -221,72 +234,6 @@ func (i *insertion) rowsOfSets(sets [][]pgtypes.Value) iter.Seq2[[]pgtypes.Value
 			}
 		}
 	}
-}
-
-// binder turns rows of constants into the texts for their columns.
-type binder struct {
-	columns     []arrow.Field
-	parameters  []pgtypes.Value
-	isPostgres  bool
-	zone        *time.Location
-	assignments map[typedColumn]assignment
-	texts       [][]byte
-}
-
-type typedColumn struct {
-	column int
-	from   sqlType
-}
-
-// bind returns texts that are valid until the next call.
-func (b *binder) bind(row []constant) ([][]byte, error) {
-	if len(row) != len(b.columns) {
-		return nil, invalidAs("42601", "expected %d values, but found %d", len(b.columns), len(row))
-	}
-	b.texts = b.texts[:0]
-	size := 0
-	for column, c := range row {
-		if c.parameter > 0 {
-			value := b.parameters[c.parameter-1]
-			c = constant{text: value.Text, isNull: value.IsNull, own: typeOfOID(value.OID), cast: c.cast}
-		}
-		size += len(c.text)
-		if size > sqlrows.MaxBytes {
-			return nil, invalidAs("54000", "it has more than %d bytes", sqlrows.MaxBytes)
-		}
-		text := b.textOf(c, column)
-		if text == nil && !c.isNull {
-			return nil, invalidAs("42804", "the %.50s %s does not fit column %q, which has the type %s",
-				cmp.Or(c.cast.name, c.own.name, "value"), arrowtext.Quote(c.text), b.columns[column].Name, arrowtext.FormatType(b.columns[column].Type))
-		}
-		b.texts = append(b.texts, text)
-	}
-	return b.texts, nil
-}
-
-// textOf returns nil for a null, and for a value that only DuckDB can convert.
-func (b *binder) textOf(c constant, column int) []byte {
-	hasEscapesOfDuckDB := !b.isPostgres && !rowcodec.IsText(b.columns[column].Type) && strings.Contains(c.text, `\`)
-	if c.isNull || hasEscapesOfDuckDB {
-		return nil
-	}
-	if kind := b.columns[column].Type; c.own == (sqlType{name: "timestamptz"}) && kind.ID() == arrow.TIMESTAMP && !isZoned(kind) {
-		c = c.inZone(b.zone)
-	}
-	text := []byte(c.text)
-	for _, from := range []sqlType{c.own, c.cast} {
-		if from.name == "" || text == nil {
-			continue
-		}
-		key := typedColumn{column: column, from: from}
-		assign := b.assignments[key]
-		if assign == nil {
-			assign = newAssignment(from, b.columns[column], b.isPostgres)
-			b.assignments[key] = assign
-		}
-		text = assign(text)
-	}
-	return text
 }
 
 // TypeParameters gives each parameter whose OID is 0 the type of its cast or column. Its error may be a [*DeclinedError].

@@ -185,7 +185,7 @@ func TestAnInsertGoesToAWorkerOnlyIfThatCouldHelp(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		r.expect("create table t (n int not null)", ok)
 		for values, isDeclined := range map[string]bool{
-			"(1), (1.5)": true, "(1), (1, 2)": true, "(1), (null)": false, strings.Repeat("(1), ", 60_000) + "(1.5)": false,
+			"(1), (1.5)": true, "(1), (1, 2)": true, "(1), (null)": false, "(1), ('1.5')": false, strings.Repeat("(1), ", 60_000) + "(1.5)": false,
 		} {
 			_, err := r.service.Run(r.ctx, Parse("insert into t values "+values, true), r.session)
 			require.Regexp(t, `row \d+: .* No row was stored`, err)

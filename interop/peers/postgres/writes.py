@@ -39,15 +39,42 @@ NUMBERS = ["1", " 1 ", "+1", "007", "-0", "1.0", "1.000", "1,000", "1.5", ".5", 
 NUMBERS += ["", "NA", "NaN", "inf", "5%", "-", "1-", "1_0", "16777217"]
 TIMES = ["2026-01-02", "2026-1-2", "2026-02-30", "01/02/2026", "26-01-02", "infinity", "0044-03-15 BC", "0000-01-01", "10:00", "24:00:00"]
 TIMES += [f"2026-07-01{clock}" for clock in ("T10:00", " 10:00:00Z", " 10:00+02", " 10:00:00-0330", " 10:00 UTC", " 10:00 UTC+3")]
-TIMES += ["2026-03-08 02:30:00", "2026-11-01 01:30:00", "2026-01-01 00:00:00.0000006", "1880-01-01 00:00:00-03:30:52"]
+TIMES += ["2026-03-08 02:30:00", "2026-11-01 01:30:00", "2026-01-01 00:00:00.0000006", "1880-01-01 00:00:00-03:30:52", "2026-07-01 10:00 Asia/Tokyo"]
 SPELLINGS = {
     ("smallint", "real", "float8", "numeric(9, 4)", "text"): NUMBERS,
     ("date", "time", "timestamp", "timestamptz"): TIMES,
     ("boolean",): ["t", "TRUE", " no ", "on", "2", ""],
-    ("interval",): ["5", "1 year 2 mons", "-1 days +02:00:00", "-1 days 02:00:00", "1:30", "100:00:00.5", "1 day 1.5 seconds"],
+    ("interval",): ["5", "1 year 2 mons", "-1 days +02:00:00", "-1 days 02:00:00", "1:30", "100:00:00.5", "1 day 1.5 seconds"]
+    + ["1 hour", "90 Mins ago", "@ 1.5 weeks", "-1.25 days 3h", "1.5 years", "1 hour 01:00", "1.5 s 2 ms", "P1Y2M3WT4H0.5S", "PT", "1 day ago ago"],
     ("text[]", "int[]"): ["{}", "{ }", "{ 1 , null }", '{"1",}', "{,}", "{{1}}", "{1}}", '{"1"2}', "{a b}", "[1]", "{", '{"}'],
     ("bytea", "uuid", "json"): ["", "\\x0", "\\x00FF", "a\\\\\\001", "0" * 32, "{"],
 }
+# Other forms of constants than a text in quotes.
+CONSTANTS = {
+    "int": ["-7", "7.00", "7.5", "2147483648", "true", "('7')", "'7'::text"],
+    "real": ["0.5", "16777217", "-0.0"],
+    "numeric(5, 2)": ["1.5", "1.505", "1000", "1.55::numeric(3, 1)"],
+    "text": ["'it''s'", r"E'a\tb\u00e9'", "$q$'$$'$q$", "N'a '", "1.50", "TRUE", "007", "'01/02/03'"],
+    "boolean": ["'on'::boolean", "1"],
+    "bytea": [r"'\xaa3432'::bytea"],
+    "timestamp": ["date '2026-12-31'", "timestamptz '2026-12-31 12:00:00+01'", "timestamptz '2026-12-31 12:00:00.5-03:30'::timestamp"],
+    "interval": ["interval '-1 days +02:00:00'", "'1 hour'::interval"],
+    "int[]": ["array[1, null, -3]", "'{1,2}'::int[]"],
+    "text[]": ["""array['a"b', 'NULL', '', ' [x, ''y''] ']""", "array[1]"],
+}
+# The first two need no worker.
+ASSIGNMENTS = [
+    "insert into t (id, value) values (2, @)",
+    "update t set value = @ where id = 1",
+    "insert into t (id, value) values (2, @) returning value",
+    "update t set value = @ where city = 'Bergen' returning value",
+]
+RARER_ASSIGNMENTS = [
+    "insert into t (id, city, value) values (2, upper('x'), @), (3, null, null)",
+    "insert into t (value, id) select @, id + 1 from t",
+    "insert into t (id, value) values (1, @) on conflict (id) do update set value = excluded.value where t.city is not null",
+    "merge into t using (values (1), (2)) s(k) on id = k when matched then update set value = @ when not matched then insert values (k, '', @)",
+]
 
 
 def copy_in(db: psycopg.Connection[Any], statement: str, data: bytes, piece: int = 1 << 16) -> None:
@@ -168,6 +195,41 @@ class Writes(Scene):
                             self.is_stored(f"insert into t values ($${constant}$$, {constant})")
                 with self.subTest(kind):
                     self.assert_same_rows()
+
+    def outcome(self, db: psycopg.Connection[Any], statement: str, values: Any = None) -> set[str]:
+        """Returns the text of the value that a statement stores and returns, or the code of its error. It leaves the table as it was."""
+        try:
+            result = db.execute(statement.encode(), values).pgresult
+        except psycopg.DatabaseError as error:
+            return {f"error {error.sqlstate}"}
+        stored = db.execute("select value from t where value is not null").pgresult
+        assert result is not None and stored is not None
+        found = {repr(each.get_value(row, 0)) for each in (result, stored) for row in range(each.ntuples)}
+        db.execute("delete from t where id in (2, 3)")
+        db.execute("update t set value = null where id = 1")
+        return found
+
+    def assert_same_in_each(self, statements: list[str], constant: str, values: Any = None) -> None:
+        """The value is PostgreSQL's, or all the statements refuse it."""
+        outcomes = [self.outcome(self.ours, each.replace("@", constant), values) for each in statements]
+        self.assertEqual(outcomes, [outcomes[0]] * len(outcomes))
+        if not min(outcomes[0]).startswith("error"):
+            self.assertEqual(outcomes[0], self.outcome(self.theirs, statements[0].replace("@", constant), values))
+
+    def test_a_constant_means_the_same_whatever_else_its_statement_has(self) -> None:
+        self.start("--sql-python", sys.executable)
+        r = random.Random(SEED)
+        texts = {kind: list(spellings) for kinds, spellings in SPELLINGS.items() for kind in kinds}
+        for kind in dict.fromkeys([*texts, *EXTREMES, *CONSTANTS, *VALUES]):
+            self.recreate(f"id int primary key, city text, value {kind}")
+            self.both("insert into t values (1, 'Bergen', null)")
+            known = [*texts.get(kind, ()), *EXTREMES.get(kind, ())]
+            for constant in [*(f"'{each}'" for each in known), *CONSTANTS.get(kind, ())]:
+                with self.subTest(kind, constant=constant):
+                    self.assert_same_in_each(ASSIGNMENTS, constant)
+            for value in [*r.sample(known, min(2, len(known))), *([VALUES[kind](r)] if kind in VALUES else [])]:
+                with self.subTest(kind, parameter=value):
+                    self.assert_same_in_each(ASSIGNMENTS + RARER_ASSIGNMENTS, "%(value)s", {"value": value})
 
     def test_pandas_creates_replaces_and_appends_with_its_default_batches(self) -> None:
         self.start("--sql-python", sys.executable)

@@ -204,6 +204,11 @@ class Engine:
         self.check_write(target, frames)
         return Change(found, (table, source), cursor, types_parameters, rounds)
 
+    def describe_target(self, statement: Statement, target: Target) -> Description | None:
+        """Returns the table that a statement writes to, or None if the server has none of that name."""
+        name, exists, _ = self._resolve(statement, target)
+        return self.catalog.open_table(name)[0] if exists else None
+
     def _resolve(self, statement: Statement, target: Target) -> tuple[str, bool, duckdb.DuckDBPyConnection]:
         """Returns the result of `resolve`, and a cursor with the settings."""
         cursor = self.configure(self.cursor())

@@ -17,6 +17,8 @@ from tidemark._engine.syntax.statement import Statement
 from tidemark._engine.syntax.tree import Tree
 from tidemark._engine.syntax.withclause import inlined
 
+from .errors import ParseError
+
 TABLE_FUNCTIONS = ("unnest", "range", "generate_series", "json_each", "json_tree")
 """Those that read nothing but their arguments."""
 
@@ -109,7 +111,7 @@ def query_tree(statement: Statement) -> Tree:
     """Refuses all but one query that reads only tables. A view also runs in the process of a reader, who may have files."""
     document = parse(statement.text, is_verbose=True)
     if document.get("error_type") == "parser":
-        raise InvalidError(f"Parser Error: {document['error_message']}")
+        raise ParseError(document["error_message"])
     if len(document.get("statements", ())) != 1:
         raise InvalidError("a view has one SELECT whose columns do not depend on the rows; a PIVOT needs its values after IN")
     tree = Tree(statement, document)

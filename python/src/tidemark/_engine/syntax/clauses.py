@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 
 from tidemark._client.errors import InvalidError
+from tidemark._engine.errors import NotSupportedError, ParseError, UndefinedObjectError
 
 from .statement import Statement
 from .target import DELETE, INSERT, Target
@@ -35,6 +36,14 @@ class Part:
         tokens = self._statement.tokens
         return self._statement.text[tokens[self._start].start : tokens[self._end - 1].end] if self else ""
 
+    @property
+    def indexes(self) -> range:
+        return range(self._start, self._end)
+
+    def copy(self) -> Part:
+        """Returns one that can be read without removing tokens from this."""
+        return Part(self._statement, self._start, self._end)
+
     def peek(self, ahead: int = 0) -> str:
         return self._statement.keyword(self._start + ahead) if self._start + ahead < self._end else ""
 
@@ -54,7 +63,7 @@ class Part:
     def unexpected(self) -> InvalidError:
         tokens = self._statement.tokens
         place = f'at or near "{tokens[self._start].text}"' if self._start < len(tokens) else "at end of input"
-        return InvalidError(f"Parser Error: syntax error {place}")
+        return ParseError(f"syntax error {place}")
 
     def required(self) -> str:
         """Returns the text, which must not be empty."""
@@ -135,6 +144,7 @@ class Clause:
     condition: str = ""
     columns: list[str] | None = None
     values: list[str] = field(default_factory=list)
+    parts: list[Part] = field(default_factory=list)  # the tokens of the values, as they were written
 
 
 @dataclass
@@ -144,6 +154,7 @@ class Clauses:
     is_recursive: bool = False
     source: str = ""  # what follows FROM or USING, or the query of an INSERT
     source_alias: str = ""
+    inserted: Part | None = None  # the tokens of the query of an INSERT
     condition: str = ""  # of WHERE, or of MERGE's ON
     clauses: list[Clause] = field(default_factory=list)
     has_conflict: bool = False
@@ -171,7 +182,7 @@ def clauses_of(statement: Statement) -> Clauses:
     found, rest = begun
     depths = list(accumulate((word == "(") - (word == ")") for word in map(statement.keyword, range(len(statement.tokens)))))
     if min(depths) < 0 or depths[-1] > 0:  # a clause could end the parentheses that its query puts around it
-        raise InvalidError("Parser Error: the statement's parentheses do not match")
+        raise ParseError("the statement's parentheses do not match")
     body = rest.until("returning")
     {INSERT: _insert, UPDATE: _update, DELETE: _delete, MERGE: _merge}[found.target.command](found, body)
     body.expect_end()
@@ -234,22 +245,24 @@ def _assignments(clause: Clause, rest: Part) -> Clause:
         if item.peek() != "(":
             clause.columns.append(item.name())
             item.expect("=")
-            clause.values.append(_value(item))
+            _add_values(clause, [item])
             continue
         clause.columns += item.names()
         item.expect("=")
         item.take("row")
         if item.starts_query():
-            raise InvalidError("Not implemented Error: a subquery can give only one column its value; use UPDATE with FROM")
-        clause.values += map(_value, item.parenthesized().items())
+            raise NotSupportedError("a subquery can give only one column its value; use UPDATE with FROM")
+        _add_values(clause, item.parenthesized().items())
         item.expect_end()
     return clause
 
 
-def _value(value: Part) -> str:
-    if value.text.lower() == "default":
-        raise InvalidError("Not implemented Error: tables apply no defaults; give a value or NULL in place of DEFAULT")
-    return value.required()
+def _add_values(clause: Clause, values: list[Part]) -> None:
+    for value in values:
+        if value.text.lower() == "default":
+            raise NotSupportedError("tables apply no defaults; give a value or NULL in place of DEFAULT")
+        clause.values.append(value.required())
+        clause.parts.append(value)
 
 
 def _insert(found: Clauses, rest: Part) -> None:
@@ -260,7 +273,8 @@ def _insert(found: Clauses, rest: Part) -> None:
     if rest.peek() == "(" and not rest.starts_query():
         found.target.columns = rest.names()
     rest.take("overriding", "system", "value")
-    found.source = rest.until("on conflict").required()
+    found.inserted = rest.until("on conflict")
+    found.source = found.inserted.required()
     found.source_alias = "excluded"
     if not rest.take("on", "conflict"):
         return
@@ -269,7 +283,7 @@ def _insert(found: Clauses, rest: Part) -> None:
         found.conflict_columns = rest.names()
     elif rest.take("on", "constraint"):  # a table has only that of its primary key
         if not rest.name().endswith("_pkey"):
-            raise InvalidError("Catalog Error: a table's only constraint is its primary key; name its columns after ON CONFLICT")
+            raise UndefinedObjectError("a table's only constraint is its primary key; name its columns after ON CONFLICT")
         found.conflict_columns = []
     if rest.take("do", "nothing"):
         return
@@ -294,7 +308,7 @@ def _merge(found: Clauses, rest: Part) -> None:
     if source.peek() == "(":
         source.names()
     if source or not found.source_alias:
-        raise InvalidError("Not implemented Error: the source of MERGE must be one table, or a query in parentheses with an alias")
+        raise NotSupportedError("the source of MERGE must be one table, or a query in parentheses with an alias")
     rest.expect("on")
     found.condition = rest.until("when").required()
     rest.expect("when")
@@ -320,7 +334,7 @@ def _when(rest: Part) -> Clause:
         clause.columns = rest.names() if rest.peek() == "(" else None
         rest.take("overriding", "system", "value")
         rest.expect("values")
-        clause.values = [_value(item) for item in rest.parenthesized().items()]
+        _add_values(clause, rest.parenthesized().items())
     elif clause.rows != NEW and rest.take("update", "set"):
         clause.action = UPDATE
         _assignments(clause, rest)

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 
 from tidemark._client.connection import Description, Document
-from tidemark._client.errors import InvalidError
 from tidemark._client.quoting import quote_name
 from tidemark._client.scan import POSITION, Source
 from tidemark._client.table import Table
+from tidemark._engine.errors import NotSupportedError, ParseError
 from tidemark._engine.result import Rows, rows_of
 from tidemark._engine.syntax.clauses import Clauses, changed_table, clauses_of
 from tidemark._engine.syntax.statement import Statement
@@ -43,7 +43,7 @@ def parse_change(statement: Statement, table: Description) -> Clauses:
     target = changed_table(statement)
     is_target_bare = target is not None and len(target.path) == 1
     if qualified and (own != named or len(bare) > is_target_bare):
-        raise InvalidError(f"Not implemented Error: the statement has two tables called {name}; give the one that it changes an alias")
+        raise NotSupportedError(f"the statement has two tables called {name}; give the one that it changes an alias")
     texts: dict[int, str] = {}
     for at in qualified:
         first = at - 4 if at >= 4 and words[at - 3] == "." else at - 2
@@ -86,7 +86,7 @@ class Change:
             frames[_PENDING] = self.pending.cast(readable_schema(table.schema))
         relation = run(self._with_positions(), parameters, frames)
         if query.end_at and str(relation.types[query.end_at]) != END_MARK:
-            raise InvalidError("Parser Error: INSERT has more values than columns")
+            raise ParseError("INSERT has more values than columns")
         values = [f"#{at}" for at in range(1, len(relation.columns) + 1)]
         sources = text_columns_of(relation.columns, self.text_columns)
         for at, column in enumerate(query.outputs.values()):

@@ -13,6 +13,7 @@ from tidemark._client.connection import Description, Document
 from tidemark._client.errors import InvalidError
 from tidemark._client.quoting import quote_name
 from tidemark._client.scan import POSITION
+from tidemark._engine.errors import TOO_LONG, NotSupportedError, ParseError
 from tidemark._engine.syntax.clauses import MATCHED, MERGE, NEW, NOTHING, UNMATCHED, UPDATE, Clause, Clauses
 from tidemark._engine.syntax.statement import Statement
 from tidemark._engine.syntax.target import DELETE, INSERT
@@ -80,9 +81,9 @@ class ChangeQuery:
             for at, word in enumerate(words[:-2]):
                 is_row = (words[at - 1] in ("(", ",") and words[at + 1] in (")", ",", "::", ":", "is")) or words[at + 1 : at + 3] == [".", "*"]
                 if word in aliases and is_row:
-                    raise InvalidError(f"Not implemented Error: this statement cannot use {word} as a whole row; name its columns")
+                    raise NotSupportedError(f"this statement cannot use {word} as a whole row; name its columns")
         if any(not _VOLATILE.isdisjoint(Statement(each.condition).words) for each in found.clauses):
-            raise InvalidError("Not implemented Error: the condition of an action cannot be random; compute it in the source")
+            raise NotSupportedError("the condition of an action cannot be random; compute it in the source")
 
     def _as_merge(self) -> None:
         """Makes the rows of an INSERT the source, in the table's types. What is stored keeps the type that the statement gave it."""
@@ -116,7 +117,7 @@ class ChangeQuery:
         if not padded or self._types[column] != "VARCHAR":
             return cast
         is_long = f"length(rtrim({cast}, ' ')) > {padded[1]}"
-        return f"CASE WHEN {is_long} THEN error('a text is too long for {padded[0]}') ELSE rpad({cast}, {padded[1]}, ' ') END"
+        return f"CASE WHEN {is_long} THEN error('{TOO_LONG} {padded[0]}') ELSE rpad({cast}, {padded[1]}, ' ') END"
 
     def _typed_rows(self, fields: list[pa.Field]) -> str:
         """Returns the query of an INSERT, with the parameters of its VALUES typed."""
@@ -150,7 +151,7 @@ class ChangeQuery:
     def _fields(self, names: list[str] | None) -> list[pa.Field]:
         fields = [field_of(self._table, name) for name in names or self._table.schema.names]
         if len({each.name for each in fields}) < len(fields):
-            raise InvalidError(f"Parser Error: the columns ({', '.join(names or ())}) name one twice")
+            raise ParseError(f"the columns ({', '.join(names or ())}) name one twice")
         return fields
 
     def _output(self, name: str, column: pa.Field | None) -> int:
@@ -183,7 +184,7 @@ class ChangeQuery:
         index = len(self.actions)
         fields = self._fields(clause.columns) if clause.action != DELETE else []
         if len(fields) != len(clause.values):
-            raise InvalidError(f"Parser Error: the columns ({', '.join(each.name for each in fields)}) need {len(fields)} values")
+            raise ParseError(f"the columns ({', '.join(each.name for each in fields)}) need {len(fields)} values")
         values = {}
         for at, (column, value) in enumerate(zip(fields, clause.values, strict=True)):
             if self._types_parameters and _PARAMETER.fullmatch(value):

@@ -3,8 +3,8 @@
 import re
 from decimal import Decimal
 
-from tidemark._client.errors import InvalidError
 from tidemark._client.quoting import quote_text
+from tidemark._engine.errors import InvalidTextError, NumberRangeError
 from tidemark._engine.types import MAX_DIGITS
 
 from .functions import unsupported
@@ -36,11 +36,11 @@ def constant(text: str | None, kind: str) -> str:
     if kind == "DECIMAL":
         if exact := exact_number(text):
             return exact
-        raise InvalidError(f"Conversion Error: {text!r:.100} is not a finite number")
+        raise InvalidTextError(f"{text!r:.100} is not a finite number")
     if kind in BYTES:
         return f"unhex('{_hex(text)}')"
     if kind in _INTEGERS and re.search("[.eE]", text):  # DuckDB would round it
-        raise InvalidError(f"Conversion Error: invalid input syntax for type {kind.lower()}: {text!r:.100}")
+        raise InvalidTextError(f"invalid input syntax for type {kind.lower()}: {text!r:.100}")
     return quote_text(_time(text, kind) if kind in _TIMES else text) + cast
 
 
@@ -58,7 +58,7 @@ def elements(array: str) -> list[str | None]:
         found.append(None if is_null else re.sub(r"(?s)\\(.)", r"\1", bare or quoted))
         if closing:
             return found
-    raise InvalidError(f"Conversion Error: malformed array literal: {array!r:.100}")
+    raise InvalidTextError(f"malformed array literal: {array!r:.100}")
 
 
 def exact_number(text: str) -> str | None:
@@ -69,8 +69,8 @@ def exact_number(text: str) -> str | None:
     whole, _, decimals = plain.lstrip("-0").partition(".")
     precision = max(len(whole + decimals), 1)
     if precision > MAX_DIGITS:
-        raise InvalidError(
-            f"Out of Range Error: DuckDB has no decimal with more than {MAX_DIGITS} digits, as {text:.100}"
+        raise NumberRangeError(
+            f"DuckDB has no decimal with more than {MAX_DIGITS} digits, as {text:.100}"
         )
     return f"'{plain}'::DECIMAL({precision}, {len(decimals)})"
 
@@ -80,7 +80,7 @@ def _hex(text: str) -> str:
 
     def byte(escape: re.Match[bytes]) -> bytes:
         if escape[1] is None:
-            raise InvalidError("Conversion Error: invalid input syntax for type bytea")
+            raise InvalidTextError("invalid input syntax for type bytea")
         return b"\\" if escape[1] == b"\\" else bytes([int(escape[1], 8)])
 
     digits = HEX_BYTES.fullmatch(text)

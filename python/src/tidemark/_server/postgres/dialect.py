@@ -3,8 +3,9 @@
 import re
 from itertools import pairwise
 
-from tidemark._client.errors import InvalidError, NotFoundError
+from tidemark._client.errors import NotFoundError
 from tidemark._client.quoting import quote_name, quote_text
+from tidemark._engine.errors import UndefinedFunctionError
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.statement import Statement
 from tidemark._engine.syntax.tree import Tree, constant_text, type_of_cast
@@ -117,7 +118,7 @@ class _CatalogRules:
         elif name in _MACROS:
             self._as_macro(node, name)
         elif _CATALOG_FUNCTION.fullmatch(name):
-            raise InvalidError(f"Catalog Error: Function with name {name} does not exist in this server's catalog")
+            raise UndefinedFunctionError(f"function {name} does not exist in this server's catalog")
         elif schema:
             tree.rename(node, name)
 

@@ -7,6 +7,7 @@ import re
 
 from tidemark._client.errors import InvalidError
 from tidemark._client.quoting import quote_text
+from tidemark._engine.errors import InvalidArgumentError, NotSupportedError
 from tidemark._engine.syntax.parser import VARIABLE
 
 from .catalog import reserved_words
@@ -36,7 +37,7 @@ def steps(first: str, *later: str) -> str:
 
 
 def unsupported(message: str) -> InvalidError:
-    return InvalidError(f"Not implemented Error: {message}")  # from which the server takes the SQLSTATE
+    return NotSupportedError(message)
 
 
 _SIMILAR_PART = re.compile(r"\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|.", re.DOTALL)
@@ -80,7 +81,7 @@ def format_text(text: str, count: int) -> str | None:
             continue
         number = int(part[1] or number + 1)
         if number > count:
-            raise InvalidError("Invalid Input Error: too few arguments for format")
+            raise InvalidArgumentError("too few arguments for format")
         values.append(_formatted(f"${number + 1}", part[2]))
     return f"concat({', '.join(values)})"
 

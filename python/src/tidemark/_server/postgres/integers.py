@@ -2,6 +2,7 @@
 
 import re
 
+from tidemark._engine.errors import DIVISION_BY_ZERO
 from tidemark._engine.syntax.lineage import Lineage
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, is_untyped, sql_of
@@ -44,7 +45,7 @@ def refuse_zero_divisors(tree: Tree, session: Session) -> None:
         if is_written(node) and len(node.arguments) == 2 and _may_be_zero(node.arguments[1]):
             dividend, divisor = node.arguments
             is_number = "CAST($1 AS VARCHAR) NOT IN ('nan', '-nan')"  # PostgreSQL divides null and NaN by zero
-            tree.replace(divisor, f"CASE WHEN $2 = 0 AND {is_number} THEN error('division by zero') ELSE $2 END", dividend, divisor)
+            tree.replace(divisor, f"CASE WHEN $2 = 0 AND {is_number} THEN error('{DIVISION_BY_ZERO}') ELSE $2 END", dividend, divisor)
 
 
 def _may_be_zero(value: Node) -> bool:

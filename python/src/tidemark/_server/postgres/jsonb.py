@@ -5,8 +5,8 @@ import re
 from decimal import Decimal
 from typing import Any
 
-from tidemark._client.errors import InvalidError
 from tidemark._client.quoting import quote_text
+from tidemark._engine.errors import InvalidTextError, ParseError
 from tidemark._engine.syntax.lineage import Lineage, Stored
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.parser import VARIABLE
@@ -105,7 +105,7 @@ def _pointer(*keys: str) -> str:
 
 def _operator(tree: Tree, session: Session, node: Node, operator: str) -> None:
     if len(node.arguments) != 2:
-        raise InvalidError(NUMBERED)
+        raise ParseError(NUMBERED)
     value, keys = node.arguments
     template = _OPERATORS[operator]
     if operator != "?" and keys.text is not None:
@@ -150,7 +150,7 @@ def _constant_json(node: Node) -> Any:
     try:
         return json.loads(node.text, parse_float=Decimal, parse_int=Decimal, parse_constant=int)  # int refuses NaN
     except (ValueError, RecursionError):
-        raise InvalidError(f"Conversion Error: invalid input syntax for type json: {node.text!r:.100}") from None
+        raise InvalidTextError(f"invalid input syntax for type json: {node.text!r:.100}") from None
 
 
 def _containment(part: Any) -> str:

@@ -4,12 +4,12 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from tidemark._client.errors import InvalidError
+from tidemark._engine.errors import ParseError
 from tidemark._engine.syntax.tree import Tree
 
 from .constants import constant
 
-NUMBERED = "Parser Error: parameters are written $1, $2 and so on"
+NUMBERED = "parameters are written $1, $2 and so on"
 
 
 class Parameters:
@@ -63,5 +63,5 @@ class Parameters:
 def number_of(name: str) -> str:
     """Takes the name of a use that has stayed, and returns the number that the client has given its parameter."""
     if not (parts := re.fullmatch(r"p\d{7}_(\d+)", name)):
-        raise InvalidError(NUMBERED)
+        raise ParseError(NUMBERED)
     return parts[1]

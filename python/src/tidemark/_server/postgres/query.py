@@ -22,6 +22,7 @@ from tidemark._engine.write.casts import TextColumn
 from tidemark._engine.write.change import Change
 from tidemark._engine.write.insert import Write
 from tidemark._engine.write.view import with_column_names
+from tidemark._server.worker.constants import with_read_constants
 from tidemark._server.worker.plainviews import POSTGRES_TYPE, PlainViewWrite
 from tidemark._server.worker.query import Query
 
@@ -62,7 +63,7 @@ class PostgresQuery(Query):
         self._columns: list[str] = []
         self._column_names: list[str] = []
         self._parameters: list[dict[str, Any]] = session["parameters"]
-        self._written = respelled(Statement(text)).text
+        self._written = respelled(with_read_constants(engine, Statement(text), self._parameters)).text
         self._as_sent: str = session.get("written", "")
         self._counting_text = ""
         self._placeholders: dict[str, bool] | None = None  # unless the statement creates a table with the setting

@@ -3,7 +3,7 @@
 import re
 from functools import cache
 
-from tidemark._client.errors import InvalidError
+from tidemark._engine.errors import ParseError
 from tidemark._engine.names import in_duckdb_terms
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.parser import parse, unparse
@@ -42,7 +42,7 @@ def rewrite(text: str, session: Session) -> str:
             return rewrite(bound, session)
     if "statements" not in document:
         if STAND_INS["?"] in text and document["error_type"] == "parser":
-            raise InvalidError(f"{NUMBERED}, and ? is an operator of JSON: {document['error_message']}")
+            raise ParseError(f"{NUMBERED}, and ? is an operator of JSON: {document['error_message']}")
         is_pivot = document["error_type"] == "not implemented" and not PIVOTS.isdisjoint(statement.words)
         if is_pivot or document["error_type"] == "too deep":
             reason = "has a PIVOT without IN" if is_pivot else "is nested too deeply"

@@ -9,8 +9,8 @@ from collections.abc import Callable
 
 import pyarrow as pa
 
-from tidemark._client.errors import InvalidError
 from tidemark._engine.checks.texttypes import TextComparisons, TextType
+from tidemark._engine.errors import InvalidTextError
 from tidemark._engine.syntax.lineage import Stored
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, detailed_type_name, is_untyped, type_of_cast
@@ -89,7 +89,7 @@ def _sized_cast(call: Call) -> None:
     if type_of_cast(call.node)[1]:
         return
     if _reads_integer(call) and re.search(_FRACTION, call.text(0) or ""):
-        raise InvalidError(f"Conversion Error: {call.text(0)!r} is no integer")
+        raise InvalidTextError(f"{call.text(0)!r} is no integer")
     if name in ("varchar", "character varying", "char varying") and size:
         call.replace(f"left($0, {size})")
     elif name in ("char", "character") or (name == "bpchar" and size):

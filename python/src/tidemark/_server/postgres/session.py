@@ -7,6 +7,7 @@ import duckdb
 
 from tidemark._client.connection import Description
 from tidemark._client.errors import InvalidError
+from tidemark._engine.errors import NotSupportedError
 from tidemark._engine.syntax.lineage import Lineage
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.statement import Statement
@@ -27,7 +28,7 @@ def notice_of(difference: str) -> str:
 
 
 def refusal(differences: Iterable[str]) -> InvalidError:
-    return InvalidError(f"Not implemented Error: {'. Also, '.join(sorted(differences))}. For DuckDB's meaning, SET {SETTING} = off")
+    return NotSupportedError(f"{'. Also, '.join(sorted(differences))}. For DuckDB's meaning, SET {SETTING} = off")
 
 
 @dataclass

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Iterator
 
-from tidemark._client.errors import InvalidError
+from tidemark._engine.errors import ParseError
 from tidemark._engine.syntax.statement import Statement
 from tidemark._engine.write.view import with_quoted_at
 
@@ -53,7 +53,7 @@ def _with_stand_ins(statement: Statement, operators: Iterator[tuple[int, str]]) 
     for at, operator in operators:
         before = statement.keyword(at - 1)
         if operator == "?" and not (statement.tokens[at - 1].is_name or before in (")", "]") or before.endswith("'")):
-            raise InvalidError(NUMBERED)
+            raise ParseError(NUMBERED)
         texts |= dict.fromkeys(range(at, at + len(operator)), "") | {at: f" {STAND_INS[operator]} "}
     return statement.replaced(texts)
 

@@ -16,6 +16,7 @@ from tidemark._client.warnings import warn
 from tidemark._engine.checks.collations import collated_keys
 from tidemark._engine.checks.constants import check_constants
 from tidemark._engine.checks.texttypes import TextComparisons, text_types
+from tidemark._engine.errors import ParseError
 from tidemark._engine.names import INTERNAL, in_duckdb_terms
 from tidemark._engine.plainviews import PlainViews, expanded, named_views, with_sources
 from tidemark._engine.syntax.node import Node, walk
@@ -465,7 +466,7 @@ def _setting_of(statement: Statement) -> tuple[str, str]:
 def _tree_of(statement: Statement) -> Node:
     document = parse(statement.text, is_verbose=True)
     if document.get("error_type") == "parser":
-        raise InvalidError(f"Parser Error: {document['error_message']}")
+        raise ParseError(document["error_message"])
     if len(document.get("statements", ())) != 1:
         raise InvalidError(
             "a view has one SELECT whose columns do not depend on the rows; a PIVOT needs its values after IN"

@@ -14,6 +14,7 @@ from tidemark._client.quoting import quote_text
 from tidemark._engine.attachments import view_names
 from tidemark._engine.checks.hidden import unnamed
 from tidemark._engine.engine import Engine
+from tidemark._engine.errors import NotSupportedError
 from tidemark._engine.names import in_duckdb_terms, may_name_a_catalog
 from tidemark._engine.result import Rows, check_types, rows_of, without_dictionaries
 from tidemark._engine.syntax.clauses import changed_table
@@ -23,6 +24,7 @@ from tidemark._engine.types import readable
 from tidemark._engine.write.change import Change
 from tidemark._engine.write.insert import Write
 
+from .constants import with_read_constants
 from .plainviews import PlainViewWrite
 
 _CHANGES = {"insert", "update", "delete", "merge", "truncate", "create", "alter", "drop"}
@@ -53,9 +55,11 @@ class Query:
         if not statements:
             raise InvalidError(_NO_QUERY)
         if _writes_inside_with(statements[-1]):
-            raise InvalidError("Not implemented Error: WITH cannot have an INSERT, UPDATE, DELETE or MERGE; send that as a statement of its own")
+            raise NotSupportedError("WITH cannot have an INSERT, UPDATE, DELETE or MERGE; send that as a statement of its own")
         for statement in statements[:-1]:
             engine.query(statement.text, None, {})
+        if not engine.reads_postgres:  # whose constants were read before the text was translated
+            statements[-1] = with_read_constants(engine, statements[-1])
         self.write = change or PlainViewWrite.of(engine, statements[-1]) or engine.find_write(statements[-1], {})
         verb = statements[-1].keyword(0)
         if self.write is None and (verb in ("insert", "delete") or changed_table(statements[-1])):

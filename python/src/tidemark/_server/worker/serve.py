@@ -4,7 +4,6 @@ import base64
 import json
 import os
 import queue
-import re
 import struct
 import sys
 import threading
@@ -17,7 +16,6 @@ import duckdb
 import pyarrow as pa
 from pyarrow import flight
 
-from tidemark._client import errors
 from tidemark._client.connection import Connection, encode
 from tidemark._client.warnings import ResultWarning
 from tidemark._engine.engine import Engine
@@ -32,6 +30,7 @@ from tidemark._server.postgres.query import PostgresQuery
 
 from .catalog import WorkerCatalog
 from .engines import Engines, WorkerEngine, plain_tables, query_of_write
+from .failures import failure_of
 from .kept import MAX_ROWS
 from .query import Query
 from .repeatable import is_repeatable
@@ -41,9 +40,6 @@ _SHARING_SECONDS = 120.0  # without a statement, after which the memory of the s
 _INTERPRETER_BYTES = 128 << 20
 _KEPT_SHARE = 32  # the part of a worker's memory that copies of tables may take, and files of lakes as much again
 _OLDEST = ((duckdb, OLDEST_DUCKDB), (pa, 21))
-
-# DuckDB keeps only the text of an exception that is raised while it scans a table.
-_WRAPPED = re.compile(rf"\b({'|'.join(kind.__name__ for kind in errors.Error.__subclasses__())}): (.+)")
 
 
 class _NodeConnection(Connection):
@@ -115,7 +111,7 @@ class Worker:
             self._send(b"D", b"")
         except Exception as error:  # noqa: BLE001
             has_failed = True
-            self._send(b"E", json.dumps(_described(error)).encode())
+            self._send(b"E", json.dumps(failure_of(error)).encode())
         self._lakes.cache.end_plans(keeps_files=not has_failed)  # a file may have been damaged
         engines.finish(has_failed)
 
@@ -198,7 +194,7 @@ class Worker:
             self._send(b"D", b"")
             self._view_engine = engine
         except Exception as error:  # noqa: BLE001
-            failure = _described(error)
+            failure = failure_of(error)
             if task["op"] != "plan":  # the quoted line would be of a statement that the user has not written
                 failure["message"] = failure["message"].partition("\n\nLINE ")[0]
             self._send(b"E", json.dumps(failure).encode())
@@ -233,19 +229,3 @@ def _read_requests(requests: queue.SimpleQueue[bytes]) -> None:
     for line in sys.stdin.buffer:
         requests.put(line)
     os._exit(0)
-
-
-def _described(error: Exception) -> dict[str, str]:
-    """Returns the name of the package's exception that stands for an error, and its message."""
-    text = str(error)
-    if isinstance(error, errors.Error):
-        return {"kind": type(error).__name__, "message": text}
-    if isinstance(error, MemoryError) or "Out of Memory Error" in text[:100]:
-        return {"kind": "MemoryError", "message": ""}
-    wrapped = _WRAPPED.findall(text)
-    if wrapped and "tidemark/_" in text:
-        kind, message = wrapped[-1]
-        return {"kind": kind, "message": message}
-    text = text.replace("db.tables() lists", "SHOW TABLES lists")
-    missing = isinstance(error, duckdb.CatalogException) and "Table with name" in text
-    return {"kind": "NotFoundError" if missing else "InvalidError", "message": text}
