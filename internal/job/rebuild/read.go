@@ -116,7 +116,7 @@ func (s *Service) scanSources(ctx context.Context, t *tablecatalog.Table, b buck
 		if !t.Keyed() {
 			ticket.Columns = []string{t.Newest().Schema.Field(0).Name}
 			// The rebuild that has replaced the table may have dropped that column. Its values are not used.
-			ticket.WithDropped = t.Lifecycle.Phase == tablecatalog.Retired && s.o.Meta.View().Level() >= meta.LevelRelease0110
+			ticket.WithDropped = t.Lifecycle.Phase == tablecatalog.Retired
 		}
 		err = s.scan(ctx, ticket, visit)
 	}

@@ -168,7 +168,7 @@ type checkpoint struct {
 	Outlives bool `json:"outlives,omitempty"`
 	Repairs  int  `json:"repairs,omitempty"`
 	Skips    int  `json:"skips,omitempty"`
-	// IsHeld says that it was stored from meta.LevelRelease0110 on, so no partition with later rows expires.
+	// IsHeld says that release 0.11.0 or a later one has stored it, so no partition with later rows expires.
 	IsHeld bool `json:"held,omitempty"`
 	// IsStopped says that a later attempt has failed and needs a person, so that reads fail on every node, also while no worker
 	// has tried again. It ends with the next round, or when none is due.

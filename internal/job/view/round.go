@@ -184,7 +184,7 @@ func (w *worker) finish(ctx context.Context, s situation, next step, out *writer
 	c.Rounds++
 	c.IsStopped = false
 	c.RoundMs = w.o.Now().UnixMilli()
-	c.IsHeld = w.o.Meta.View().Level() >= meta.LevelRelease0110
+	c.IsHeld = true
 	name := s.view.table.Name
 	requests, err := requestsTo(w.o.Meta.View(), name)
 	if err != nil {

@@ -268,13 +268,9 @@ func TestErrorsKeepTheirReasonsBetweenNodes(t *testing.T) {
 	}
 	require.True(t, flightrpc.TooLarge(toStatus(fmt.Errorf("row 7: %w", arrowbatch.ErrTooLarge))))
 
-	oversized := tableservice.Oversized(41, 9, 8)
-	ofRelease0100 := status.Error(codes.Internal, oversized.Error())
-	for _, sent := range []error{toStatus(oversized), ofRelease0100} {
-		offset, is := tableservice.OversizedAt(fromStatus(sent))
-		require.True(t, is)
-		require.EqualValues(t, 41, offset)
-	}
+	offset, is := tableservice.OversizedAt(fromStatus(toStatus(tableservice.Oversized(41, 9, 8))))
+	require.True(t, is)
+	require.EqualValues(t, 41, offset)
 }
 
 func TestErrorsKeepTheirKindBetweenNodes(t *testing.T) {

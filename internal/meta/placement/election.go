@@ -96,9 +96,6 @@ func ElectUnclean(view *meta.State, a meta.Assignment) (meta.Assignment, bool) {
 // MarkRewind returns the commands that go with a change of an assignment whose new leader may lack committed records: it was no
 // candidate, or may have lost records itself.
 func MarkRewind(view *meta.State, t *meta.Topic, partition int32, next meta.Assignment) []meta.Command {
-	if view.Level() < meta.LevelRelease0110 { // it would be recorded only after the upgrade, and take readers back
-		return nil
-	}
 	a := t.Assignment(partition)
 	isIntact := slices.Contains(Candidates(a), next.Leader) && !slices.Contains(a.Suspect, next.Leader)
 	if next.Leader < 0 || isIntact || Electable(view, a, next.Leader) {

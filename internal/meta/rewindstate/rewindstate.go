@@ -60,9 +60,6 @@ func Of(view *meta.State, topic *meta.Topic, partition int32) (h rewind.History)
 	for r := range decoded[rewind.Rewind](view, partitionPrefix(rewindPrefix, topic.ID, partition)) {
 		h.Rewinds = append(h.Rewinds, r)
 	}
-	if view.Level() < meta.LevelRelease0110 { // a leader of an earlier release would never record it
-		return h
-	}
 	if _, isObjectTopic := view.ObjectTopicTable(topic.ID); isObjectTopic || len(topic.Assignment(partition).Replicas) > 0 {
 		h.NextEpoch = LeaderEpoch(view, topic, partition) + 1
 	}

@@ -18,9 +18,6 @@ func lockKey(id meta.TableID) string { return lockPrefix + strconv.FormatUint(ui
 
 func lastCommitKey(id meta.TableID) string { return fmt.Sprint("tables/last-commit/", id) }
 
-// HasLocks reports whether every node respects the locks of tables.
-func HasLocks(view *meta.State) bool { return view.Level() >= meta.LevelRelease0110 }
-
 // LockHolder returns the name of the load that holds a table's lock, or "".
 func LockHolder(view *meta.State, id meta.TableID) string {
 	stored, _ := view.Get(lockKey(id))

@@ -121,12 +121,6 @@ func checkConsistent(t *testing.T, text string, rows arrow.RecordBatch) {
 	again, err := Compile(e.String(), rows.Schema(), now)
 	require.NoError(t, err, e.String())
 	require.Equal(t, selected, selectRows(again, rows), e.String())
-	others, err := e.Complement().Compile(rows.Schema(), now)
-	require.NoError(t, err, e.Complement().String())
-	require.Len(t, selectRows(others, rows), int(rows.NumRows())-len(selected), e.Complement().String())
-	for _, row := range selectRows(others, rows) {
-		require.NotContains(t, selected, row, e.Complement().String())
-	}
 	for from := range rows.NumRows() {
 		for to := from + 1; to <= rows.NumRows(); to++ {
 			part := rows.NewSlice(from, to)

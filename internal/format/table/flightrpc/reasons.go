@@ -2,7 +2,6 @@ package flightrpc
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 
@@ -123,33 +122,6 @@ func reasonsOfStatus(s *status.Status) (reasons []Reason) {
 		if isInfo && info.Domain == reasonDomain {
 			offset, _ := strconv.ParseInt(info.Metadata["offset"], 10, 64) // most reasons have none
 			reasons = append(reasons, Reason{Code: info.Reason, Offset: offset})
-		}
-	}
-	if reasons == nil {
-		return reasonsOfSentences(s.Message())
-	}
-	return reasons
-}
-
-// sentences are how nodes and clients of release 0.10.0 tell the reasons, since they have no codes. So the errors must keep these words
-// for as long as that release upgrades node by node. A group in a pattern is the offset.
-var sentences = []struct {
-	code    string
-	pattern *regexp.Regexp
-}{
-	{ReasonTooLarge, regexp.MustCompile(`^batch is too large`)},
-	{ReasonPartlyStored, regexp.MustCompile(`; the rows before it in its batch may be stored`)},
-	{ReasonOversized, regexp.MustCompile(`the record at offset (\d+) has \d+ bytes once decompressed`)},
-	{ReasonViewStopped, regexp.MustCompile(` is stopped: | is paused$`)},
-	{ReasonNoSQL, regexp.MustCompile(`views need`)},
-}
-
-func reasonsOfSentences(message string) (reasons []Reason) {
-	for _, sentence := range sentences {
-		match := sentence.pattern.FindStringSubmatch(message)
-		if match != nil {
-			offset, _ := strconv.ParseInt(match[len(match)-1], 10, 64) // most patterns have none
-			reasons = append(reasons, Reason{Code: sentence.code, Offset: offset})
 		}
 	}
 	return reasons

@@ -225,9 +225,8 @@ func (p *pass) updateTopic(ctx context.Context, source *kmsg.MetadataResponseTop
 func (p *pass) addPartitions(ctx context.Context, record *mirrorstate.Topic, have, want int32) error {
 	log := p.host.options.Meta
 	err := mirrorstate.UpdateTopic(ctx, log, record.Name, record.ID, func(t *mirrorstate.Topic) (mustStore bool) {
-		view := log.View() // a partition that it lacks is created at its level or a later one
-		for index := t.Partitions(view); index < want; index++ {
-			mustStore = t.Track(view, index) || mustStore
+		for index := t.Partitions(log.View()); index < want; index++ {
+			mustStore = t.Track(index) || mustStore
 		}
 		return mustStore
 	})
@@ -255,7 +254,7 @@ func (p *pass) createTopic(ctx context.Context, source *kmsg.MetadataResponseTop
 	for index := range int32(len(source.Partitions)) {
 		end, _ := ends.Lookup(record.Name, index)
 		record.FirstEnds = append(record.FirstEnds, max(end.Offset, 0))
-		record.Track(p.host.options.Meta.View(), index)
+		record.Track(index)
 	}
 	if old != nil {
 		record.Version = old.Version

@@ -116,7 +116,7 @@ func (w *worker) setKeyCheck(ctx context.Context, p mirrorfetch.Partition, isOwe
 		if t.State != partition.Mirroring {
 			return false
 		}
-		isNowTracked := !isOwed && p.Log.LeadsIn(p.LeaderEpoch) && t.Track(log.View(), p.Log.Index())
+		isNowTracked := !isOwed && p.Log.LeadsIn(p.LeaderEpoch) && t.Track(p.Log.Index())
 		return t.SetKeyCheck(p.Log.Index(), p.LeaderEpoch, isOwed) || isNowTracked
 	})
 }

@@ -4,9 +4,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/service/registry/registrytest"
 )
 
 func TestAFormerLeaderCannotSettleTheKeyCheckOfItsSuccessor(t *testing.T) {
@@ -22,10 +19,9 @@ func TestAFormerLeaderCannotSettleTheKeyCheckOfItsSuccessor(t *testing.T) {
 func TestCompactedPartitionsThatAnEarlierReleaseMayHaveCopiedOweAKeyCheck(t *testing.T) {
 	var topic Topic
 	require.False(t, topic.OwesKeyCheck(0, false))
-	require.False(t, topic.Track(registrytest.Log(t, meta.LevelRelease0110-1).View(), 0))
 	require.True(t, topic.OwesKeyCheck(0, true))
 
-	require.True(t, topic.Track(registrytest.Log(t, meta.LevelRelease0110).View(), 0))
+	require.True(t, topic.Track(0))
 	require.False(t, topic.OwesKeyCheck(0, true))
 	require.True(t, topic.OwesKeyCheck(1, true))
 	topic.SetKeyCheck(0, 7, true)

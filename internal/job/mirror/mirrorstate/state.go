@@ -99,8 +99,8 @@ func (t *Topic) OwesKeyCheck(index int32, isCompacted bool) bool {
 }
 
 // Track says that a partition is empty or that its keys were compared, and reports whether the record must be stored.
-func (t *Topic) Track(view *meta.State, index int32) (mustStore bool) {
-	if view.Level() < meta.LevelRelease0110 || slices.Contains(t.Tracked, index) { // the next leader may be of an earlier release
+func (t *Topic) Track(index int32) (mustStore bool) {
+	if slices.Contains(t.Tracked, index) {
 		return false
 	}
 	t.Tracked = append(t.Tracked, index)

@@ -23,8 +23,6 @@ const ActionBeginChange = "begin_change"
 
 // ChangeStart is what a statement must know before it reads the rows that it will change.
 type ChangeStart struct {
-	// IsUpgrading means that the cluster has a node of release 0.10.0, and so cannot run such statements.
-	IsUpgrading bool `json:"upgrading,omitempty"`
 	// ReadAt has the [Buckets.AppliedOffsets] of all buckets of a primary-key table, or the offsets up to which to read a log.
 	ReadAt []protocol.BucketOffset `json:"read_at,omitempty"`
 }
@@ -34,9 +32,6 @@ func (s *Plans) BeginChange(ctx context.Context, body protocol.Named) (start Cha
 	p, err := s.Plan(ctx, body.Name, flightrpc.Selection{})
 	if err != nil {
 		return start, err
-	}
-	if !tablecatalog.HasLocks(s.meta.View()) {
-		return ChangeStart{IsUpgrading: true}, nil
 	}
 	if p.snapshot {
 		start.ReadAt, err = s.buckets.AppliedOffsets(ctx, p.ticketBuckets())

@@ -26,9 +26,6 @@ func (s *Access) checkRemaining(t *tablecatalog.Table, read arrowcast.Version) e
 	if t == nil || t.Lifecycle.Phase != tablecatalog.Retired {
 		return nil
 	}
-	if s.meta.View().Level() < meta.LevelRelease0110 { // an earlier release cannot ask for them to serve a changelog's topic
-		return nil
-	}
 	present, err := s.catalog.Table(t.Lifecycle.Owner)
 	if err != nil {
 		return err

@@ -46,7 +46,7 @@ func (s *Plans) Pin(ctx context.Context, p *Plan) error {
 }
 
 func (s *Plans) needsWholeLoads(p *Plan) bool {
-	return p.Table.ID != 0 && p.at == nil && tablecatalog.HasLocks(s.meta.View())
+	return p.Table.ID != 0 && p.at == nil
 }
 
 // planAgain replaces a plan once the loads that have disturbed it have ended.

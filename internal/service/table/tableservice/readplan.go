@@ -13,7 +13,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/inorder"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
-	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -32,9 +31,6 @@ func (s *Scans) Read(ctx context.Context, p *Plan, f func(arrow.RecordBatch, pro
 // ReadFirstKeys is [Scans.Read] for a plan of current rows without a limit. It passes on at least the first rows of each bucket in an
 // order of the primary key, which is [flightrpc.Ascending] or [flightrpc.Descending]. They may come in any order.
 func (s *Scans) ReadFirstKeys(ctx context.Context, p *Plan, rows int64, order string, f func(arrow.RecordBatch, protocol.Batch) error) error {
-	if s.access.meta.View().Level() < meta.LevelRelease0110 {
-		return Errorf(Unavailable, "reading in the order of keys needs every node of the cluster to run release 0.11.0 or later")
-	}
 	tickets := slices.Clone(p.Tickets)
 	for i := range tickets {
 		tickets[i].Limit = cmp.Or(tickets[i].Limit, &rows) // it is 0 if the filter rules out all buckets

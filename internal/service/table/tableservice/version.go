@@ -71,7 +71,7 @@ func (s *Plans) versionOf(ctx context.Context, t *protocol.Table, at []protocol.
 	identity := fmt.Appendln(nil, t.ID, t.CreatedMs, len(t.Schemas), stored.Revision())
 	var epochs []byte
 	for i, state := range states {
-		if !loads.isWhole(state.LastCommit) && tablecatalog.HasLocks(view) {
+		if !loads.isWhole(state.LastCommit) {
 			return nil
 		}
 		bucket := t.Buckets[i].Bucket

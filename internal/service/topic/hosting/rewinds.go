@@ -12,9 +12,6 @@ import (
 // markShortLogs marks a rewind of each only replica whose directory was missing at the start, or whose log may have lost its end.
 // Where there are several replicas, the election does that.
 func (s *Set) markShortLogs(ctx context.Context, plans []logPlan) error {
-	if s.clustered() && s.meta.View().Level() < meta.LevelRelease0110 { // the ingestions of an earlier release would not note it
-		return nil
-	}
 	found := map[logdir.Partition]bool{}
 	for _, dir := range s.data.Found.Partitions {
 		found[dir.Name.Partition] = true

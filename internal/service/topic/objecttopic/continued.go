@@ -263,7 +263,7 @@ func (c *continued) scan(ctx context.Context, s span, from int64, maxBytes int) 
 			Op: flightrpc.OpScan, Bucket: tableservice.WireBucket(s.bucket), SchemaID: new(t.Newest().ID), MaxBytes: int64(maxBytes), Forward: true,
 			Offset: new(from - s.base), To: new(min(s.end-s.base, state.HighWatermark)),
 		}
-		ticket.WithDropped = out.schema.shown != nil && c.host.o.Meta.View().Level() >= meta.LevelRelease0110 // which out removes
+		ticket.WithDropped = out.schema.shown != nil // which out removes
 		var rows tableservice.Output = out
 		if logEnd := s.base + state.HighWatermark; from >= logEnd {
 			ticket.Snapshot = true
