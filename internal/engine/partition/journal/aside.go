@@ -35,6 +35,10 @@ func (w *Writer) SetAside(side int, selected func(Key) bool, most int64) (Aside,
 	if err != nil {
 		return Aside{}, err
 	}
+	// An earlier call may have read ahead into this side while it took direct writes, and left stale pages.
+	if cache, ok := from.(vfs.PageCacher); ok {
+		_ = cache.Evict(0, info.Size()) // they would be noticed as damage
+	}
 	dir := path.Dir(w.name)
 	_, last, err := setAside(w.fs, dir)
 	if err != nil {

@@ -2,9 +2,9 @@
 // with a single sync.
 //
 // A sync is per file, so a thousand logs with one small append each need a thousand syncs. The journal takes those
-// appends together as one round: a single write and a single sync. The logs' own files hold the same bytes, already
-// written, and are synced later, in the background, by the owner of the logs. After a power cut [Replay] restores to
-// the logs' files what these did not keep, before any log is opened; from then on the logs are recovered as if they had
+// appends together as one round: a single synced write. The logs' own files get the same bytes, and are synced,
+// later and in the background. After a power cut or the end of the process [Replay] restores to
+// the logs' files what these lack, before any log is opened; from then on the logs are recovered as if they had
 // been synced themselves.
 //
 // A round holds bytes and their location: so many bytes of a segment file of a partition, from a given position on.

@@ -25,21 +25,18 @@ func (w *Writer) Turn() (side int, err error) {
 // everything in the side is durable elsewhere and before [Writer.Free]. It blocks on the device.
 func (w *Writer) Erase(side int) (err error) {
 	// A failed write-back is reported once to each descriptor, and a round must not miss it.
-	file, err := w.fs.Open(w.name, vfs.ReadWrite)
+	file, err := openSynced(w.fs, w.name)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	zeros := make([]byte, eraseBytes)
+	defer func() { err = errors.Join(err, file.close()) }()
+	zeros := vfs.AlignedBuffer(eraseBytes)
 	for at := int64(0); at < w.filled[side]; {
 		size := min(eraseBytes, w.filled[side]-at)
 		if at == 0 { // first and alone, for the reason that clear gives
 			size = sectorSize
 		}
-		if _, err := file.WriteAt(zeros[:size], sectorSize+int64(side)*w.sideSize+at); err != nil {
-			return err
-		}
-		if err := file.Sync(); err != nil {
+		if err := file.write(zeros[:size], sectorSize+int64(side)*w.sideSize+at); err != nil {
 			return err
 		}
 		at += size

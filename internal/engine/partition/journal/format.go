@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"iter"
+
+	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // The file, numbers in big-endian order, checksums CRC-32C:
@@ -88,7 +90,7 @@ type Entry struct {
 
 // encodeHeader returns the first sector of a file.
 func encodeHeader(sideSize int64) []byte {
-	b := make([]byte, sectorSize)
+	b := vfs.AlignedBuffer(sectorSize)
 	copy(b, fileMagic)
 	binary.BigEndian.PutUint32(b[8:], fileVersion)
 	binary.BigEndian.PutUint64(b[16:], uint64(sideSize))

@@ -39,15 +39,15 @@ type Writer struct {
 	name     string
 	sideSize int64
 
-	file       vfs.File // nil before the first round
-	side       int      // that rounds are added to
-	end        int64    // where in the side the next round begins
-	generation uint64   // of that side; before the first round, one less than its
-	begun      bool     // a side was
-	sequence   uint32   // of the next round
-	round      []byte   // room for the header, then entries; reused for every round
-	written    [2]int64 // how far each side was ever written
-	filled     [2]int64 // how far each side has had rounds since it was erased
+	file       *syncedFile // nil before the first round
+	side       int         // that rounds are added to
+	end        int64       // where in the side the next round begins
+	generation uint64      // of that side; before the first round, one less than its
+	begun      bool        // a side was
+	sequence   uint32      // of the next round
+	round      []byte      // room for the header, then entries; reused for every round
+	written    [2]int64    // how far each side was ever written
+	filled     [2]int64    // how far each side has had rounds since it was erased
 	used       [2]atomic.Bool
 	holds      [2]sideRounds
 	last       lastEntries
@@ -97,7 +97,7 @@ func (w *Writer) Begin(size int) (side int, err error) {
 		}
 	}
 	if int64(cap(w.round)) < need { // pages that no round reaches take no memory
-		w.round = make([]byte, need)
+		w.round = vfs.AlignedBuffer(int(need))
 	}
 	w.round = w.round[:roundHeaderSize]
 	return w.side, nil
@@ -114,16 +114,18 @@ func (w *Writer) create() error {
 	if err != nil {
 		return err
 	}
-	w.file = file
 	if p, ok := file.(vfs.Preallocator); ok {
 		if err := p.Preallocate(0, sectorSize+2*w.sideSize); err != nil && !errors.Is(err, errors.ErrUnsupported) {
-			return errors.Join(err, w.fs.Remove(w.name))
+			return errors.Join(err, file.Close(), w.fs.Remove(w.name))
 		}
 	}
-	if _, err := file.WriteAt(encodeHeader(w.sideSize), 0); err != nil {
+	if err := file.Close(); err != nil {
 		return err
 	}
-	if err := file.Sync(); err != nil {
+	if w.file, err = openSynced(w.fs, w.name); err != nil {
+		return err
+	}
+	if err := w.file.write(encodeHeader(w.sideSize), 0); err != nil {
 		return err
 	}
 	return w.fs.SyncDir(path.Dir(w.name))
@@ -152,10 +154,7 @@ func (w *Writer) clear(side int) error {
 	if w.holds[side].rounds == 0 {
 		return nil
 	}
-	if _, err := w.file.WriteAt(make([]byte, sectorSize), sectorSize+int64(side)*w.sideSize); err != nil {
-		return err
-	}
-	return w.file.Sync()
+	return w.file.write(vfs.AlignedBuffer(sectorSize), sectorSize+int64(side)*w.sideSize)
 }
 
 // Size is how many bytes the entries of the round take so far.
@@ -194,10 +193,7 @@ func (w *Writer) Commit() error {
 func (w *Writer) writeRound() error {
 	w.last.add(w.round[roundHeaderSize:], w.generation)
 	round := sealRound(w.round, w.generation, w.sequence)
-	if _, err := w.file.WriteAt(w.withZerosAhead(round), sectorSize+int64(w.side)*w.sideSize+w.end); err != nil {
-		return w.fail(err)
-	}
-	if err := w.file.Sync(); err != nil {
+	if err := w.file.write(w.withZerosAhead(round), sectorSize+int64(w.side)*w.sideSize+w.end); err != nil {
 		return w.fail(err)
 	}
 	w.end += int64(len(round))
@@ -248,7 +244,7 @@ func (w *Writer) Close() error {
 	}
 	file := w.file
 	w.file, w.failed = nil, fmt.Errorf("journal: %w", errClosed)
-	return file.Close()
+	return file.close()
 }
 
 var errClosed = errors.New("it is closed")
