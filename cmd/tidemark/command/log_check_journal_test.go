@@ -90,6 +90,18 @@ func TestU08_ACheckTellsWhatTheJournalHoldsAndThatItIsDamaged(t *testing.T) {
 	require.Contains(t, got.Out, "  problem: a full or failing disk kept it from being replayed")
 }
 
+func TestADumpHasTheRecordsThatOnlyTheJournalHolds(t *testing.T) {
+	dataDir := storedLines(t, "zero", "one", "only in the journal")
+	journalLast(t, dataDir)
+	require.NoError(t, os.Remove(filepath.Join(dataDir, ".kafka_cleanshutdown")))
+	before := onTree(t, dataDir)
+	t.Chdir(dataDir)
+	for _, path := range []string{"t-0", filepath.Join(dataDir, "t-0", "00000000000000000000.log")} {
+		require.Contains(t, done(t, "", "log", "dump", "--records", path), "only in the journal")
+	}
+	require.Equal(t, before, onTree(t, dataDir))
+}
+
 func TestACheckOfADirectoryInUseSaysSo(t *testing.T) {
 	dataDir := storedLines(t, "zero")
 	lock, err := vfs.OS().Lock(filepath.Join(dataDir, ".lock"))

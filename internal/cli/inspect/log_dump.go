@@ -23,9 +23,9 @@ type DumpOptions struct {
 }
 
 // DumpLog prints one file, or the segments in a partition's directory. It only reads them. What precedes an error is printed.
-func DumpLog(w io.Writer, path string, o DumpOptions) error {
+func DumpLog(w io.Writer, fsys vfs.FS, path string, o DumpOptions) error {
 	out := bufio.NewWriterSize(w, 64<<10)
-	d := &dumper{fs: vfs.OS(), out: out, json: render.NewJSONEncoder(out), asJSON: o.JSON, records: o.Records}
+	d := &dumper{fs: fsys, out: out, json: render.NewJSONEncoder(out), asJSON: o.JSON, records: o.Records}
 	err := d.dump(path)
 	if flushErr := out.Flush(); err == nil {
 		err = flushErr
