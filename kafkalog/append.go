@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/format/kafka/filecache"
-	"github.com/tidemark-io/tidemark/kafkalog/internal/direct"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/tails"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -36,8 +36,8 @@ type AppendOptions struct {
 	Guard  VerificationGuard
 	// EpochBumped says that a marker is of transaction version 2: its epoch must be above that of the open transaction.
 	EpochBumped bool
-	// Queue lets a write with DirectIO happen in the background. The batch is readable at once, but does not survive the end of
-	// the process until a sync. If the write fails, so does the next sync, and the log accepts no more appends.
+	// Queue lets the write happen in the background, with DirectIO or [EnvOptions].TailBytes. The batch is readable at once, but
+	// may not survive the end of the process until a sync. If the write fails, so does the next sync, and the log accepts no more appends.
 	Queue bool
 }
 
@@ -121,7 +121,7 @@ type tail struct {
 	file   vfs.File          // its file
 	vector vfs.VectorWriter  // the same file, if it can
 	direct vfs.File          // the same file opened for direct I/O, or nil
-	queue  *direct.Tail      // that may still be writing to the files, or nil
+	queue  *tails.Tail       // that may still be writing to the files, or nil
 }
 
 // hold opens the file of a segment for writing, unless it is. A file that does not reach to the end of the log is another
@@ -155,11 +155,11 @@ func (t *tail) cut(active *segment) error {
 	if t.handle == nil {
 		return nil
 	}
-	if err := t.queue.Drain(); err != nil {
+	if err := active.dropTail(); err != nil {
 		return err
 	}
-	active.cache.Store(nil)
 	active.space.reserved = false
+	active.space.ahead = reservation{}
 	if err := t.file.Truncate(active.size.Load()); err != nil {
 		return &IOError{Op: "truncate", Path: active.file.Path(), Err: err}
 	}

@@ -54,7 +54,6 @@ func (l *Log) check(progress func(bytes int64)) ([]Finding, CheckCounts) {
 		return []Finding{{File: l.dir, Problem: "cannot be checked", Err: ErrClosed}}, CheckCounts{}
 	}
 	c := &checker{log: l, end: l.end.Load(), view: l.view.Load(), progress: progress}
-	_ = c.view.active().cache.Load().Drain() // after a failure the check finds the file short
 	c.audit = newAbortAudit(c.view.start, func(base int64, reason string) {
 		c.find(logfile.Path(l.dir, base, logfile.TxnIndexSuffix), 0, nil, "does not fit the records: %s", reason)
 	})
@@ -212,6 +211,7 @@ func (c *checker) length(i int, r *segmentReader) {
 		return
 	}
 	sealed := i+1 < len(c.view.segments)
+	_ = s.cache.Load().Drain() // after a failure the file is found short
 	info, err := s.stat()
 	switch {
 	case err != nil && s.gone.Load():

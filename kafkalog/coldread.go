@@ -48,7 +48,7 @@ func (p *region) coldFile() (cache vfs.PageCacher, isCold bool) {
 	if segment.env.paceColdRead == nil || p.from/coldStep == end/coldStep || end+coldDistance >= p.reader.size {
 		return nil, false
 	}
-	if segment.cache.Load() != nil || p.from < segment.directEnd.Load() {
+	if p.from < segment.directEnd.Load() {
 		return nil, false
 	}
 	cache, ok := p.reader.file.(vfs.PageCacher)

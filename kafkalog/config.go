@@ -74,7 +74,7 @@ type Config struct {
 	DirectIO bool
 	// DirectMinBytes is the smallest write that DirectIO applies to. Smaller ones go through the page cache and do not wait.
 	DirectMinBytes int64
-	// TailCacheBytes is how much of the log's end stays in memory for readers under DirectIO. It takes twice that.
+	// TailCacheBytes is how much of the log's end stays in memory for readers under DirectIO. Twice that may be queued.
 	TailCacheBytes int64
 
 	// FlushMessages [flush.messages] is how many offsets may be unflushed before an append flushes. With Kafka's

@@ -3,25 +3,28 @@ package kafkalog
 import (
 	"errors"
 	"math"
-	"slices"
 
 	"github.com/tidemark-io/tidemark/batch"
-	"github.com/tidemark-io/tidemark/internal/format/kafka/logerr"
-	"github.com/tidemark-io/tidemark/kafkalog/internal/direct"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
-// segmentSpace is what Preallocate and DirectIO have done to the active segment. It belongs to the writer.
+// segmentSpace is what lies beyond the records of the active segment, and how it is written. It belongs to the writer.
 type segmentSpace struct {
-	reserved bool // blocks were asked for, successfully or not
+	reserved bool // Preallocate has asked for blocks, successfully or not
 	padded   bool // the file may be longer than its batches
 	buffered bool // the file system refused direct I/O
+	ahead    reservation
+}
+
+// hasStaleSpace reports whether the file has blocks or padding of a setting that was turned off.
+func (s *segment) hasStaleSpace(c *Config) bool {
+	return (s.space.reserved && !c.Preallocate) || (s.space.padded && !c.DirectIO)
 }
 
 // prepareWrite applies Preallocate and DirectIO to the active segment, whose tail is held. Where the file system refuses
 // either, the log does without.
 func (l *Log) prepareWrite(c *Config, s *segment) error {
-	if (s.space.reserved && !c.Preallocate) || (s.space.padded && !c.DirectIO) {
+	if s.hasStaleSpace(c) {
 		if err := l.releaseSpace(s); err != nil {
 			return err
 		}
@@ -35,68 +38,38 @@ func (l *Log) prepareWrite(c *Config, s *segment) error {
 		}
 		if err != nil {
 			l.env.events.Fallback(FallbackEvent{File: s.file.Path(), Feature: "preallocation", Err: err})
+			if err := s.dropTail(); err != nil {
+				return err
+			}
+			s.space.ahead = reservation{}
 			_ = t.file.Truncate(size) // frees a partial reservation, as sealing will
 		}
 	}
-	if !c.DirectIO || s.space.buffered || l.mu.stage.bytes < c.DirectMinBytes {
+	if !c.DirectIO || t.direct != nil || s.space.buffered || l.mu.stage.bytes < c.DirectMinBytes {
 		return nil
 	}
-	if t.direct == nil {
-		err := errors.ErrUnsupported
-		if l.env.direct != nil {
-			t.direct, err = l.env.direct.OpenDirect(s.file.Path())
-		}
-		if err != nil {
-			l.env.events.Fallback(FallbackEvent{File: s.file.Path(), Feature: "direct I/O", Err: err})
-			if err := t.queue.Drain(); err != nil { // its padding would overwrite the next append
-				return err
-			}
-			s.space.buffered = true
-			s.cache.Store(nil)
-			return nil
-		}
+	err := errors.ErrUnsupported
+	if l.env.direct != nil {
+		t.direct, err = l.env.direct.OpenDirect(s.file.Path())
 	}
-	s.space.padded = true
-	if s.cache.Load() == nil {
-		cache, err := direct.NewTail(t.file, size, int(c.TailCacheBytes))
-		if err != nil {
-			return &ReadError{Path: s.file.Path(), Position: size, Err: err}
-		}
-		s.cache.Store(cache)
+	if err == nil {
+		return nil
 	}
-	return nil
+	s.space.buffered = true
+	l.env.events.Fallback(FallbackEvent{File: s.file.Path(), Feature: "direct I/O", Err: err})
+	return s.dropTail()
 }
 
-// writeCached writes what is staged through the tail cache of the active segment.
-func (l *Log) writeCached(c *Config, s *segment, cache *direct.Tail) error {
-	st, t := l.mu.stage, &l.mu.tail
-	file := t.direct
-	if st.bytes < c.DirectMinBytes {
-		file = t.file
-	}
-	s.directEnd.Store(s.size.Load() + st.bytes) // a small write too, since it may share a queued direct one
-	if slices.ContainsFunc(st.batches, func(b staged) bool { return !b.item.Options.Queue }) {
-		return cache.Append(file, st.buffers, int(st.bytes))
-	}
-	t.queue = cache
-	return cache.Enqueue(file, st.buffers, int(st.bytes), func(err error) error {
-		// The append was acknowledged and cannot be rolled back, so this is as final as a failed fsync.
-		err = &IOError{Op: logerr.OpSync, Path: s.file.Path(), Err: err}
-		l.fail(err)
-		return err
-	})
-}
-
-// releaseSpace cuts padding and reserved blocks off the active segment, and drops its tail cache.
+// releaseSpace drops the tail of the active segment, and cuts padding and reserved blocks off its file.
 func (l *Log) releaseSpace(s *segment) error {
-	if !s.space.reserved && !s.space.padded {
-		return nil
-	}
-	if err := l.mu.tail.queue.Drain(); err != nil {
+	if err := s.dropTail(); err != nil {
 		return err
 	}
-	s.cache.Store(nil)
-	s.space.reserved, s.space.padded = false, false
+	if !s.space.reserved && !s.space.padded {
+		l.freeReservation(s)
+		return nil
+	}
+	s.space = segmentSpace{buffered: s.space.buffered}
 	s.dirty, l.mu.trimOwed = true, true
 	return l.trimActive()
 }

@@ -68,7 +68,7 @@ func TestDirectIOAndPreallocationLeaveTheSameFiles(t *testing.T) {
 type failingDirectFS struct{ vfs.FS }
 
 func (f failingDirectFS) OpenDirect(name string) (vfs.File, error) {
-	return faultfs.New(f.FS, faultfs.FailMatching(faultfs.OpWriteAt, "*.log", syscall.ENOSPC)).Open(name, vfs.ReadWrite)
+	return faultfs.New(f.FS, faultfs.FailMatching(faultfs.OpWriteVectorAt, "*.log", syscall.ENOSPC)).Open(name, vfs.ReadWrite)
 }
 
 func TestSmallAppendsGoThroughThePageCache(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/format/kafka/filecache"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/tails"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -41,6 +42,13 @@ type EnvOptions struct {
 	// PaceColdRead, if set, is called after each 256 KiB that [Regions] take from the device for a reader that is far behind, with
 	// the time of that step. It may sleep, and is called concurrently. What the reader has passed is also evicted from the page cache.
 	PaceColdRead func(took time.Duration)
+	// TailBytes is memory for the ends of all logs together. If it is set, appends with [AppendOptions].Queue gather there, where reads
+	// find them, and reach the file in large pieces: within a second, and before any sync. Their disk blocks are reserved first, or
+	// else they are written at once, so a full disk still refuses the append. It is for a caller that keeps a durable copy of
+	// [Log.UnsyncedTail]. It also bounds the memory of DirectIO.
+	TailBytes int64
+	// TailFromBytes is the size of a segment below which TailBytes does not apply to it.
+	TailFromBytes int64
 }
 
 // closeWorkers is how many logs [Env.Close] closes at the same time.
@@ -65,6 +73,10 @@ type Env struct {
 	durableAppends sync.Pool // of *durableAppend
 	readBuffers    sync.Pool // of *[]byte
 	sharedWrites   sync.Pool // of *sharedWrite, empty ones
+
+	tails         *tails.Pool
+	tailFromBytes int64
+	reserver      vfs.Reserver // nil if the file system does not say
 
 	reindexer    reindexer
 	paceColdRead func(took time.Duration) // may be nil
@@ -101,6 +113,8 @@ func NewEnv(o EnvOptions) *Env {
 	}
 	e.paceColdRead = o.PaceColdRead
 	e.direct, _ = o.FS.(vfs.DirectOpener)
+	e.tails, e.tailFromBytes = tails.NewPool(o.TailBytes), o.TailFromBytes
+	e.reserver, _ = o.FS.(vfs.Reserver)
 	e.volume = openVolume(o.FS, o.Volume)
 	e.fs = e.files.FileSystem() // what is opened beside the cache makes room for itself as well
 	e.stages.New = func() any { return new(stage) }
@@ -137,6 +151,7 @@ func (e *Env) Close() error {
 	}
 	e.reindexer.ended.Wait()
 	e.roll.wait()
+	e.tails.Close()
 	e.files.Close()
 	e.locks.close()
 	if e.volume != nil {

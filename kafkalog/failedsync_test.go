@@ -54,15 +54,13 @@ func TestAHintThatTheDeviceFailedFailsTheNextSync(t *testing.T) {
 			durable := l.RecoveryPoint()
 			tail, ok := l.UnsyncedTail()
 			require.True(t, ok)
-			err = tail.WriteBack()
+			tailOwner{l, tail.segment}.WriteBack(tail.Position, tail.Size)
 			if !row.fatal {
-				require.NoError(t, err)
 				_, err = l.SyncTo()
 				require.NoError(t, err)
 				require.NoError(t, b.env.Close())
 				return
 			}
-			require.ErrorIs(t, err, row.fault)
 			_, err = l.SyncTo()
 			require.ErrorIs(t, err, row.fault)
 			require.NotErrorIs(t, err, ErrTryAgain)

@@ -451,9 +451,10 @@ func deviceFailed(err error) bool {
 // writeBuffers writes what is staged at the end of the active segment.
 func (l *Log) writeBuffers(c *Config, active *segment) (err error) {
 	st, t, position := l.mu.stage, &l.mu.tail, active.size.Load()
-	switch cache := active.cache.Load(); {
-	case cache != nil:
-		err = l.writeCached(c, active, cache)
+	if isDone, err := l.writeToTail(c, active); isDone || err != nil {
+		return err
+	}
+	switch {
 	case len(st.buffers) == 1:
 		_, err = t.file.WriteAt(st.buffers[0], position)
 	case t.vector != nil:

@@ -14,6 +14,9 @@ func (l *Log) LinkSegments(dir string) error {
 	if err := l.stopCompaction(); err != nil {
 		return err
 	}
+	if err := l.mu.tail.queue.Drain(); err != nil {
+		return err
+	}
 	entries, err := l.env.fs.List(l.dir)
 	if err != nil {
 		return &IOError{Op: "list", Path: l.dir, Err: err}

@@ -1,6 +1,7 @@
 package kafkalog
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"sort"
@@ -22,6 +23,7 @@ type Log struct {
 	end       atomic.Int64 // log end offset
 	flushed   atomic.Int64 // recovery point: everything below it is durable
 	sticky    atomic.Pointer[stickyError]
+	unwritten atomic.Pointer[stickyError] // why queued appends are not in the file; sticky may be an earlier failure
 	fenced    atomic.Bool
 	closed    atomic.Bool
 	epochs    *epochCache             // readers need no lock; see there
@@ -131,7 +133,13 @@ func (l *Log) fail(err error) {
 
 // Failed returns why the log accepts no appends until it is reopened, or nil: a failed fsync, a write that the device
 // failed, or an append that could not be taken back. It is of class [ErrStorage].
-func (l *Log) Failed() error { return l.failure() }
+func (l *Log) Failed() error {
+	first, lost := l.failure(), l.unwritten.Load()
+	if lost == nil || errors.Is(first, lost.err) {
+		return first
+	}
+	return errors.Join(first, lost.err)
+}
 
 // writable returns why the log accepts no appends, or nil.
 func (l *Log) writable() error {

@@ -14,15 +14,12 @@ func (l *Log) ReadMayBlock(offset int64) bool {
 		return true
 	}
 	floor, err := s.floor(offset)
-	if cache := s.cache.Load(); cache != nil {
-		return err != nil || !cache.Covers(floor)
-	}
-	return err != nil || floor < max(s.openedAt, s.directEnd.Load())
+	return err != nil || (floor < max(s.openedAt, s.directEnd.Load()) && !s.cache.Load().Covers(floor))
 }
 
 // AppendMayBlock reports whether an append of the given number of bytes, whose newest record has the given timestamp,
 // may have to wait for the device: because it would start, set up or write back a segment, or because of a flush policy, preallocation,
-// direct I/O or stamps. It errs on the side of true, and concurrent appends may make a false result stale.
+// direct I/O, stamps or [EnvOptions].TailBytes. It errs on the side of true, and concurrent appends may make a false result stale.
 func (l *Log) AppendMayBlock(bytes int, maxTimestamp int64) bool {
 	c := l.config.Load()
 	return c.Preallocate || c.DirectIO || l.appendMayBlock(c, batch.Header{Length: int32(bytes - 12), MaxTimestamp: maxTimestamp})
@@ -71,11 +68,11 @@ func (s *segment) writeMayBlock(c *Config, bytes int) bool {
 	if s.unmade.Load() || s.index.PushWrites() || s.times.PushWrites() {
 		return true
 	}
-	if s.space.reserved != c.Preallocate || (s.space.padded && !c.DirectIO) {
+	if s.space.reserved != c.Preallocate || s.hasStaleSpace(c) || s.env.tails.Gathers() {
 		return true
 	}
 	if cache := s.cache.Load(); cache != nil {
-		return !cache.HasRoom(bytes)
+		return !cache.HasRoom(int64(bytes))
 	}
 	return c.DirectIO && !s.space.buffered && int64(bytes) >= c.DirectMinBytes
 }

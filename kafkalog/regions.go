@@ -157,17 +157,15 @@ func (r *Regions) Release() {
 
 func (p *region) writeTo(w io.Writer, conn syscall.RawConn) (int64, error) {
 	var sent int64
-	cache := p.reader.segment.cache.Load()
-	if sender, ok := p.reader.file.(vfs.SocketSender); ok && conn != nil && !cache.Covers(p.from) {
-		if err := cache.Await(p.from + p.length); err != nil {
-			return 0, err
-		}
+	s := p.reader.segment
+	inFile := s.cache.Load().InFile(p.from, p.length, p.from < s.directEnd.Load())
+	if sender, ok := p.reader.file.(vfs.SocketSender); ok && conn != nil && inFile > 0 {
 		if p.reader.cut(p.from + p.length) {
 			return 0, ErrTruncated
 		}
-		n, err := sender.SendTo(conn, p.from, p.length)
+		n, err := sender.SendTo(conn, p.from, inFile)
 		sent = n
-		if err == nil || !errors.Is(err, errors.ErrUnsupported) {
+		if sent == p.length || (err != nil && !errors.Is(err, errors.ErrUnsupported)) {
 			return sent, p.sendError(sent, err)
 		}
 	}

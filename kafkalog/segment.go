@@ -12,7 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/kafka/filecache"
 	"github.com/tidemark-io/tidemark/internal/format/kafka/index"
 	"github.com/tidemark-io/tidemark/internal/format/kafka/logfile"
-	"github.com/tidemark-io/tidemark/kafkalog/internal/direct"
+	"github.com/tidemark-io/tidemark/kafkalog/internal/tails"
 	"github.com/tidemark-io/tidemark/vfs"
 )
 
@@ -59,7 +59,7 @@ type segment struct {
 	noIndexes  bool  // the index files may not have been made yet, so their names are not durable either
 
 	space segmentSpace
-	cache atomic.Pointer[direct.Tail] // for readers; nil unless it is being written with direct I/O
+	cache atomic.Pointer[tails.Tail] // its end, if that is in memory; for readers
 	// directEnd is the position below which bytes may have bypassed the page cache. For readers.
 	directEnd atomic.Int64
 
@@ -492,6 +492,7 @@ func (s *segment) handles() []*filecache.Handle {
 
 // close closes the handles of the segment. Readers that hold its file continue.
 func (s *segment) close() error {
+	s.cache.Swap(nil).Release()
 	var first error
 	for _, h := range s.handles() {
 		if err := h.Close(); err != nil && first == nil {

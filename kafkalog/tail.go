@@ -53,7 +53,7 @@ func (t Tail) After(earlier Tail) Tail {
 	return t.From(earlier.Position + earlier.Size)
 }
 
-// AppendTo appends the bytes to dst. They come from the page cache, mostly. The error is of class [ErrStorage].
+// AppendTo appends the bytes to dst. They come from memory, mostly. The error is of class [ErrStorage].
 func (t Tail) AppendTo(dst []byte) ([]byte, error) {
 	if t.Size <= 0 {
 		return dst, nil
@@ -69,13 +69,6 @@ func (t Tail) AppendTo(dst []byte) ([]byte, error) {
 		return dst[:n], err
 	}
 	return dst, nil
-}
-
-// WriteBack asks the system to begin writing the bytes to the device, so that a later sync has less to do. It
-// guarantees nothing, and does nothing if the file system does not support it. If the device fails it, every later sync of
-// the file fails too: the system may have reported to this call what no sync reports again.
-func (t Tail) WriteBack() error {
-	return t.segment.unlessGone(t.segment.file.WriteBack(t.Position, t.Size))
 }
 
 // syncedSize is how many bytes of the file survive a power cut.

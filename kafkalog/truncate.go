@@ -51,10 +51,10 @@ func (l *Log) TruncateTo(offset int64) error {
 	return errors.Join(l.truncateLocked(offset), l.afterCut())
 }
 
-// beforeCut stops compaction, whose results do not hold for the records that will follow the offset, and waits for queued
-// writes.
+// beforeCut stops compaction, whose results do not hold for the records that will follow the offset, and writes and drops
+// the tail.
 func (l *Log) beforeCut(offset int64) error {
-	if err := errors.Join(l.stopCompaction(), l.mu.tail.queue.Drain()); err != nil {
+	if err := errors.Join(l.stopCompaction(), l.view.Load().active().dropTail()); err != nil {
 		return err
 	}
 	if err := l.unlistFrom(offset); err != nil {

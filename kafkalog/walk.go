@@ -53,11 +53,11 @@ func (r *segmentReader) cut(to int64) bool { return r.segment.cutAt.Load() < to 
 // readAt fills p from the position. It fails with ErrTruncated if the bytes may have been replaced since.
 func (r *segmentReader) readAt(p []byte, position int64) error {
 	n, err := len(p), error(nil)
-	if cache := r.segment.cache.Load(); !cache.Read(p, position) {
-		if err := cache.Await(position + int64(len(p))); err != nil {
-			return err
+	if missing := r.segment.cache.Load().ReadEnd(p, position); missing > 0 {
+		n, err = r.file.ReadAt(p[:missing], position)
+		if n == missing {
+			n = len(p)
 		}
-		n, err = r.file.ReadAt(p, position)
 	}
 	if r.cut(position + int64(len(p))) {
 		return ErrTruncated

@@ -30,6 +30,16 @@ func (f *osFile) Preallocate(off, n int64) error {
 	})
 }
 
+// KeepsReservations implements [Reserver].
+func (osFS) KeepsReservations(dir string) bool {
+	var of unix.Statfs_t
+	if unix.Statfs(dir, &of) != nil {
+		return false
+	}
+	kind := uint32(of.Type) // it has a sign on some processors
+	return kind == unix.EXT4_SUPER_MAGIC || kind == unix.XFS_SUPER_MAGIC || kind == unix.TMPFS_MAGIC
+}
+
 // WriteBack starts the writing of dirty pages and waits only if the device's queue is full.
 func (f *osFile) WriteBack(off, n int64) error {
 	if n == 0 {

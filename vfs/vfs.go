@@ -95,6 +95,13 @@ type Preallocator interface {
 	Preallocate(off, n int64) error
 }
 
+// Reserver is an [FS] that knows where [Preallocator] gives a guarantee.
+type Reserver interface {
+	// KeepsReservations reports whether writes into the reserved blocks of a file in a directory succeed on a full disk. They may
+	// not on a file system that copies on write, such as Btrfs and ZFS. It is false in doubt.
+	KeepsReservations(dir string) bool
+}
+
 // VectorWriter is a [File] that can write several buffers, one after the other from off, in one call. It writes all of
 // them or returns an error, and leaves bufs and what they hold unchanged.
 type VectorWriter interface {

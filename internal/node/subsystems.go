@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/listener/admin"
 	"github.com/tidemark-io/tidemark/internal/service/cluster/controller"
 	"github.com/tidemark-io/tidemark/internal/service/datadir"
@@ -56,6 +57,7 @@ func (n *partitionStage) openPartitions(ctx context.Context) error {
 	n.partitions = hosting.New(hosting.Options{
 		Env: n.env, Data: n.data, Inventory: n.inventory, Meta: n.meta, Member: n.member, Catalog: n.catalog, Progress: n.status, Tier: n.tier,
 		LogSettings: c.LogSettings, JournalFrom: c.JournalFrom, Mirror: n.watchMirror, Holds: n.holds().OfPartition,
+		TailBytes: n.memory.Bytes(memplan.Tails), TailsAtOnce: c.TailsAtOnce,
 		Outdated: n.cluster != nil && n.cluster.Outdated(), Admit: n.backlogs.AdmitRecords,
 	})
 	n.undo("partitions", n.partitions.Close)

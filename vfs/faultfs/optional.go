@@ -30,6 +30,12 @@ func (p preallocator) Preallocate(off, n int64) error {
 	return p.file.fs.do(p.file.op(OpPreallocate, off, n), func() error { return p.base.Preallocate(off, n) })
 }
 
+// KeepsReservations implements [vfs.Reserver] as the wrapped file system does. It is not an [Op].
+func (f *FS) KeepsReservations(dir string) bool {
+	base, ok := f.base.(vfs.Reserver)
+	return ok && base.KeepsReservations(dir)
+}
+
 func (w vectorWriter) WriteVectorAt(bufs [][]byte, off int64) (int64, error) {
 	total := int64(0)
 	for _, b := range bufs {

@@ -127,6 +127,14 @@ func (h *handle) WriteVectorAt(bufs [][]byte, off int64) (int64, error) {
 	return total, nil
 }
 
+// Preallocate implements [vfs.Preallocator]. Memory never runs out, so there is nothing to reserve.
+func (h *handle) Preallocate(off, n int64) error {
+	return h.use("fallocate", func() error { return checkRange(off, n) })
+}
+
+// KeepsReservations implements [vfs.Reserver].
+func (*FS) KeepsReservations(string) bool { return true }
+
 func (h *handle) Truncate(size int64) error {
 	return h.modify("truncate", func(n *file) error {
 		if err := checkRange(size, 0); err != nil {

@@ -18,7 +18,7 @@ import (
 var ErrKilled = errors.New("file system was killed")
 
 // FS is a file system in memory: a [vfs.FS] whose root directory exists. Relative names count from the root. Its files
-// are also [vfs.VectorWriter]s, and it is a [vfs.VolumeOpener] and a [vfs.SyncedOpener].
+// are also [vfs.VectorWriter]s and [vfs.Preallocator]s, and it is a [vfs.VolumeOpener], [vfs.SyncedOpener] and [vfs.Reserver].
 type FS struct {
 	now  func() time.Time
 	lost atomic.Int64 // calls of DropUnsynced

@@ -86,6 +86,9 @@ var (
 	Documents        = Share{divisor: 64, unlimited: 64 * mib, copies: 2}        // other Flight messages above 16 KiB; undoing their compression
 )
 
+// Tails is the part of Unsynced that holds the newest records of disk logs, until their segments are written.
+var Tails = Share{divisor: 32, most: 64 * mib, unlimited: 64 * mib}
+
 // What idle clients of PostgreSQL may keep. It counts against the pool, but does not wait for it, so that a full pool refuses no login.
 var (
 	PostgresConnections = Share{divisor: 8} // 64 KiB each

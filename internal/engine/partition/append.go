@@ -248,9 +248,6 @@ func (l *diskLog) write(b batch.Batch, held shares, o AppendOptions) (*Append, e
 		return nil, l.appendError(err)
 	}
 	l.noteAppend(b)
-	if !done.Duplicate {
-		l.replica.keepNewest(b)
-	}
 	a := &Append{
 		BaseOffset: done.BaseOffset,
 		LastOffset: done.LastOffset,
@@ -262,10 +259,7 @@ func (l *diskLog) write(b batch.Batch, held shares, o AppendOptions) (*Append, e
 		l.syncer.release(held)
 		return l.replica.replicate(a, o.Acks), nil
 	}
-	if done.Duplicate {
-		b = nil // nothing was written
-	}
-	a.round, err = l.syncer.join(b, size, held)
+	a.round, err = l.syncer.join(size, held)
 	if err != nil {
 		l.syncer.release(held)
 		return nil, err

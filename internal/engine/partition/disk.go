@@ -55,6 +55,7 @@ func newLog(o Options, under store, s *settings) *Log {
 	l.syncer.failing = l.reportFailed
 	l.syncer.report = l.reportSync
 	l.syncer.tail = under.UnsyncedTail
+	l.syncer.inMemory = under.HasTailInMemory
 	l.syncer.settle = l.settle
 	l.syncer.key = journal.Key{Topic: o.TopicID, Partition: o.Index}
 	l.upkeep.task = o.Maintainer.newTask(l.maintain)
@@ -93,8 +94,10 @@ func (l *diskLog) Size() int64 { return l.store.Size() }
 func (l *diskLog) SetConfig(c topicconfig.Config) {
 	s := newSettings(c)
 	l.front.appending.Lock()
+	if !s.queues() { // the next append makes the queued ones visible too
+		_ = l.store.WriteQueued() // a failure refuses that append
+	}
 	l.front.settings.Store(s)
-	l.replica.dropNewest()
 	l.store.SetConfig(s.logConfig(l.maintainer.producerExpiry()))
 	end := l.store.LogEnd()
 	behind := l.syncer.durable.Load() < end

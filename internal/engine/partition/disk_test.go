@@ -34,6 +34,7 @@ type disk struct {
 	epoch      int32
 	watermark  int64    // that the checkpoint has, or -1
 	journal    int64    // bytes of the journal, which takes every append; 0: there is none
+	tailBytes  int64    // of the logs' pool of tails
 	future     []string // logs that were said to hold records from the future
 }
 
@@ -46,7 +47,7 @@ func newDisk(t *testing.T) *disk {
 
 func (d *disk) boot() {
 	d.faults = faultfs.New(d.mem, nil)
-	d.env = kafkalog.NewEnv(kafkalog.EnvOptions{FS: d.faults, Volume: "data", Events: kafkalog.Events{
+	d.env = kafkalog.NewEnv(kafkalog.EnvOptions{FS: d.faults, Volume: "data", TailBytes: d.tailBytes, Events: kafkalog.Events{
 		FutureTimestamp: func(e kafkalog.FutureTimestampEvent) { d.future = append(d.future, e.Dir) },
 	}})
 	d.flusher = NewFlusher(d.flusherOptions())

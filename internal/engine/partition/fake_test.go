@@ -208,6 +208,8 @@ func (f *fakeStore) Fence() {
 
 var errUnused = errors.New("the fake does not do this")
 
+func (f *fakeStore) HasTailInMemory() bool                                    { return false }
+func (f *fakeStore) WriteQueued() error                                       { return nil }
 func (f *fakeStore) UnsyncedTail() (kafkalog.Tail, bool)                      { return kafkalog.Tail{}, false }
 func (f *fakeStore) SetConfig(kafkalog.Config)                                {}
 func (f *fakeStore) AssignEpoch(int32, int64) error                           { return nil }

@@ -166,6 +166,9 @@ func (f *Flusher) enqueue(s *syncer) bool {
 	if f.mu.closed {
 		return false
 	}
+	if s.inMemory() {
+		f.journal.loneRounds = journalLoneRounds
+	}
 	f.mu.dirty.push(s)
 	f.wakeLocked()
 	return true

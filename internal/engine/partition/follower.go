@@ -136,6 +136,9 @@ func (r *Replica) appendLocked(items []kafkalog.GroupItem, highWatermark int64) 
 	if err := l.files().RaiseCompleteFrom(incompleteBelow(items, l.store.LogEnd(), highWatermark)); err != nil {
 		return l.appendError(err)
 	}
+	for i := range items {
+		items[i].Options.Queue = l.front.settings.Load().queues()
+	}
 	l.files().AppendGroup(items)
 	var last *round
 	for _, item := range items {
@@ -146,7 +149,7 @@ func (r *Replica) appendLocked(items []kafkalog.GroupItem, highWatermark int64) 
 		if l.coveredLocked(item.Result.LastOffset, l.front.settings.Load()) {
 			continue
 		}
-		if last, err = l.syncer.join(item.Batch, int64(len(item.Batch)), shares{}); err != nil {
+		if last, err = l.syncer.join(int64(len(item.Batch)), shares{}); err != nil {
 			return err
 		}
 	}

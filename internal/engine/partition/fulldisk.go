@@ -55,6 +55,9 @@ func (l *diskLog) syncRecordFiles() error {
 	if disk == nil { // without a journal, acknowledged records are synced already
 		return nil
 	}
+	if err := l.store.WriteQueued(); err != nil {
+		return l.front.storageError("sync", err, true)
+	}
 	entries, err := disk.List(l.front.Dir())
 	for _, entry := range entries {
 		if err == nil && logfile.IsLogName(entry.Name()) {

@@ -43,8 +43,8 @@ type JournalSetAside struct {
 
 const (
 	// defaultJournalFrom is the number of dirty logs from which one sync of the journal takes less time than as many
-	// syncs side by side. For one log it would save a sixth of the latency, but keep every rarely written log dirty and
-	// open. syncfs is no substitute: it also writes other programs' dirty pages, which stalls responses.
+	// syncs side by side. One log uses it only if its tail is in memory, which a sync of its own would have to write first.
+	// syncfs is no substitute: it also writes other programs' dirty pages, which stalls responses.
 	defaultJournalFrom = 2
 
 	// journalLoneRounds is how many rounds with fewer logs may follow one with enough. The first log of a request for many
@@ -74,8 +74,6 @@ type sharedJournal struct {
 	writer  *journal.Writer
 	side    int          // that the last round went to
 	holds   [2][]*syncer // the logs of which a side holds records
-
-	writeBack writeBackPacer
 
 	loneRounds int // that are left of journalLoneRounds; under the flusher's lock
 
@@ -124,9 +122,6 @@ func (j *sharedJournal) worthwhile(dirty int) bool {
 	return (dirty >= j.options.From || j.loneRounds > 0) && j.writer != nil && !j.full.Load() && !j.gaveUp.Load()
 }
 
-// inUse reports whether there is a journal that takes rounds, or will again.
-func (j *sharedJournal) inUse() bool { return j.writer != nil && !j.gaveUp.Load() }
-
 // roundBytes is what one round may have.
 func (j *sharedJournal) roundBytes() int { return int(min(journalRoundBytes, j.options.Bytes/8)) }
 
@@ -161,12 +156,11 @@ func ReplayJournal(o journal.ReplayOptions, find func(topic [16]byte, index int3
 // turn on as soon as the round is durable, and answers the appends after that.
 func (f *Flusher) journalTurn() {
 	j := &f.journal
-	var gathered []kafkalog.Tail
 	j.writing.Lock()
 	riders, err := f.gather()
 	if err == nil && len(riders) > 0 {
 		if err = j.writer.Commit(); err == nil {
-			gathered = f.keep(riders)
+			f.keep(riders)
 		}
 	}
 	switch {
@@ -193,9 +187,6 @@ func (f *Flusher) journalTurn() {
 		}
 		r.round.journaled = true
 		r.syncer.complete(r.round, r.tail.End, nil)
-	}
-	for _, tail := range gathered {
-		_ = tail.WriteBack() // a hint; the next sync of the file will report errors
 	}
 }
 
@@ -257,7 +248,7 @@ func (r *rider) addTo(w *journal.Writer) error {
 		return nil // all of it was in the round before, or has been synced since
 	}
 	entry := journal.Entry{Key: r.syncer.key, Base: r.tail.Base, Position: r.tail.Position}
-	return w.Add(entry, int(r.tail.Size), r.round.appendTail(r.tail))
+	return w.Add(entry, int(r.tail.Size), r.tail.AppendTo)
 }
 
 // beginRound begins a round of the journal. When it is the first of a side, the other one is settled.
@@ -295,9 +286,8 @@ func (f *Flusher) nextDirty() *syncer {
 	return f.mu.dirty.pop()
 }
 
-// keep records what the journal now holds. It returns what has accumulated in the logs and is worth writing to the
-// device.
-func (f *Flusher) keep(riders []rider) (gathered []kafkalog.Tail) {
+// keep records what the journal now holds.
+func (f *Flusher) keep(riders []rider) {
 	j := &f.journal
 	wrote := int64(0)
 	for _, r := range riders {
@@ -307,10 +297,6 @@ func (f *Flusher) keep(riders []rider) (gathered []kafkalog.Tail) {
 		}
 		wrote += r.tail.Size
 		s.kept = r.tail
-		if s.gather(r.tail); j.writeBack.due(r.tail.Size, s.since.Size) {
-			gathered = append(gathered, s.since)
-			s.since = kafkalog.Tail{}
-		}
 		if !s.sides[j.side] {
 			s.sides[j.side] = true
 			j.holds[j.side] = append(j.holds[j.side], s)
@@ -320,16 +306,6 @@ func (f *Flusher) keep(riders []rider) (gathered []kafkalog.Tail) {
 		j.rounds.Add(1)
 		j.bytes.Add(wrote)
 	}
-	return gathered
-}
-
-// gather adds a tail to those before it, unless it does not follow them.
-func (s *syncer) gather(tail kafkalog.Tail) {
-	if s.since.Size > 0 && s.since.Base == tail.Base && s.since.Position+s.since.Size == tail.Position {
-		s.since.Size += tail.Size
-		return
-	}
-	s.since = tail
 }
 
 // settleSide syncs the logs of which a full side holds records, and reports whether the side may be freed. Its records of logs

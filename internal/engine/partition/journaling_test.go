@@ -16,19 +16,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
-	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/vfs"
 	"github.com/tidemark-io/tidemark/vfs/faultfs"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
 )
 
-// journaledDisk is a machine whose appends go through a journal of so many bytes.
+// journaledDisk is a machine whose appends go through a journal of so many bytes, and reach their segments later.
 func journaledDisk(t *testing.T, bytes int64) *disk {
 	d := newDisk(t)
 	require.NoError(t, d.stop())
-	d.journal = bytes
+	d.journal, d.tailBytes = bytes, 1<<20
 	d.boot()
 	return d
 }
@@ -123,6 +121,9 @@ func TestTheJournalSyncsManyLogsAtOnce(t *testing.T) {
 
 func TestALoneLogUsesTheJournalOnlyJustAfterManyDid(t *testing.T) {
 	d := journaledDisk(t, 1<<20)
+	require.NoError(t, d.stop())
+	d.tailBytes = 0
+	d.boot()
 	f := d.flusher
 	f.journal.options.From, f.options.Workers = 2, 1
 	logs := d.openAll(2)
@@ -176,8 +177,7 @@ func TestF01_WhatTheJournalAcknowledgedSurvivesPowerCuts(t *testing.T) {
 	}
 }
 
-// Several appends of any size ride on one round, and some are sent twice: the journal has what the file has, whether it was handed
-// the bytes or read them.
+// Several appends of any size ride on one round, and some are sent twice: the journal has what the file has.
 func TestF01_RoundsOfSeveralAppendsSurvivePowerCuts(t *testing.T) {
 	for seed := range uint64(25) {
 		rng := rand.New(rand.NewPCG(seed, 2))
@@ -206,67 +206,6 @@ func TestF01_RoundsOfSeveralAppendsSurvivePowerCuts(t *testing.T) {
 		}
 		require.NoError(t, d.stop())
 	}
-}
-
-// copiesOf returns what a round of a log hands to the journal for a tail, and what is in the file.
-func copiesOf(t *testing.T, r *round, l *Log) (handed, stored []byte) {
-	tail, ok := l.disk.store.UnsyncedTail()
-	require.True(t, ok)
-	handed, err := r.appendTail(tail)(nil)
-	require.NoError(t, err)
-	stored, err = tail.AppendTo(nil)
-	require.NoError(t, err)
-	return handed, stored
-}
-
-func TestACopyIsTheEndOfTheFileOrIsNotUsed(t *testing.T) {
-	d := newDisk(t)
-	d.settings = map[string]string{"tidemark.flush": "os"} // so that nothing is synced here
-	l := d.open(0)
-	put(t, l, "first")
-	_, err := l.disk.syncStore()
-	require.NoError(t, err)
-	write := func(r *round, value string) batch.Batch {
-		b := batch.Batch(one(value))
-		_, err := l.Append(t.Context(), b, AppendOptions{})
-		require.NoError(t, err)
-		if r != nil {
-			r.copyBatch(b)
-		}
-		return b
-	}
-	same := func(r *round, copied bool) {
-		t.Helper()
-		require.Equal(t, copied, r.copied != nil)
-		handed, stored := copiesOf(t, r, l)
-		require.Equal(t, stored, handed)
-		r.dropCopy()
-	}
-	r := &round{}
-	write(r, "a")
-	write(r, "bb")
-	r.copyBatch(nil) // a duplicate
-	same(r, true)
-
-	write(nil, "of no round") // the tail begins before what the round has
-	r = &round{}
-	write(r, "c")
-	same(r, true)
-
-	_, err = l.disk.syncStore()
-	require.NoError(t, err)
-	r = &round{}
-	write(r, "d")
-	write(nil, "of no round, and as long")
-	write(r, "e")
-	same(r, false)
-
-	r = &round{}
-	write(r, strings.Repeat("f", copiedBytes-100))
-	write(r, "g")
-	write(r, strings.Repeat("h", 200))
-	same(r, false)
-	require.NoError(t, d.stop())
 }
 
 // TestF01_APowerCutAtAnyCallLosesNothingThatTheJournalAcknowledged cuts the power before the n-th call that changes the
@@ -595,22 +534,4 @@ func TestAJournalOfAnotherVersionIsLeftAsItIs(t *testing.T) {
 	after, err := vfs.ReadFile(d.mem, "data/"+journalFile)
 	require.NoError(t, err)
 	require.Equal(t, changed, after)
-}
-
-func TestWhatGathersInALogIsWrittenBackInLargePieces(t *testing.T) {
-	f := NewFlusher(FlusherOptions{})
-	defer f.Close()
-	s := &syncer{}
-	keep := func(base, position, size int64) []kafkalog.Tail {
-		return f.keep([]rider{{syncer: s, tail: kafkalog.Tail{Base: base, Position: position, Size: size}}})
-	}
-	const half = writeBackBytes / 2
-	require.Empty(t, keep(0, 0, half))
-	require.Equal(t, []kafkalog.Tail{{Position: 0, Size: 2 * half}}, keep(0, half, half))
-	require.Empty(t, keep(0, 2*half, half))
-	require.Empty(t, keep(0, 4*half, half), "what lies between was synced alone")
-	require.Equal(t, []kafkalog.Tail{{Position: 4 * half, Size: 2 * half}}, keep(0, 5*half, half))
-	require.Empty(t, keep(0, 6*half, half))
-	require.Empty(t, keep(9, 7*half, half), "another segment")
-	require.Equal(t, []kafkalog.Tail{{Base: 9, Position: 7 * half, Size: 2 * half}}, keep(9, 8*half, half))
 }

@@ -159,9 +159,10 @@ func (l *Log) writeMirrored(ctx context.Context, at MirrorPosition, state Mirror
 		return nil, err
 	}
 	items := make([]kafkalog.GroupItem, len(batches))
+	options := kafkalog.AppendOptions{Origin: kafkalog.Replication, Queue: l.settings.Load().queues()}
 	for i, b := range batches {
 		b.SetLeaderEpoch(at.LeaderEpoch)
-		items[i] = kafkalog.GroupItem{Batch: b, At: b.BaseOffset(), Options: kafkalog.AppendOptions{Origin: kafkalog.Replication}}
+		items[i] = kafkalog.GroupItem{Batch: b, At: b.BaseOffset(), Options: options}
 	}
 	l.disk.files().AppendGroup(items)
 	a := &Append{BaseOffset: at.LogEnd, LastOffset: l.disk.store.LogEnd() - 1, AppendTime: -1, LogStart: l.disk.store.LogStart()}
@@ -177,7 +178,7 @@ func (l *Log) writeMirrored(ctx context.Context, at MirrorPosition, state Mirror
 		if i == len(items)-1 {
 			share = held
 		}
-		if a.round, err = l.disk.syncer.join(item.Batch, int64(len(item.Batch)), share); err != nil {
+		if a.round, err = l.disk.syncer.join(int64(len(item.Batch)), share); err != nil {
 			return nil, err
 		}
 		if share == held {

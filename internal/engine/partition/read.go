@@ -174,9 +174,6 @@ func (l *Log) Read(ctx context.Context, fetch int64, iso Isolation, maxBytes int
 }
 
 func (l *diskLog) Read(ctx context.Context, from, to int64, iso Isolation, maxBytes int) (Records, []AbortedTxn, error) {
-	if newest, ok := l.replica.readNewest(from, to); ok && iso == ReadUncommitted {
-		return newest, nil, nil
-	}
 	regions, err := l.store.ReadRegions(from, to, maxBytes)
 	if err != nil && l.tiered(from) {
 		return l.readTier(ctx, from, to, iso, maxBytes)

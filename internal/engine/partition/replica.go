@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/base/invariant"
 	"github.com/tidemark-io/tidemark/internal/engine/partition/isr"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
@@ -62,9 +61,8 @@ type Replica struct {
 	options     *ReplicaOptions
 	leads       atomic.Bool // changes under the log's appending lock
 	writeFailed atomic.Bool
-	newest      atomic.Pointer[batch.Batch] // see keepNewest
-	generation  atomic.Uint64               // of this log; see [Read].Generation
-	copying     atomic.Uint64               // the generation of the leader's log with which this one began, or 0
+	generation  atomic.Uint64 // of this log; see [Read].Generation
+	copying     atomic.Uint64 // the generation of the leader's log with which this one began, or 0
 
 	isCandidate    bool // in sync or eligible; guarded by the log's appending lock
 	isLeaderAlone  bool // no other replica is a candidate; guarded by the same lock
@@ -134,7 +132,6 @@ func (r *Replica) SetRole(role Role) error {
 	leads := role.Leader == r.options.Node
 	if !leads || role.LeaderEpoch != l.front.epoch.Load() {
 		r.leads.Store(false)
-		r.dropNewest()
 		r.tracker, r.leaderHW, r.wantedDeletion = nil, 0, 0
 		r.abortLocked(ErrNotLeader)
 	}

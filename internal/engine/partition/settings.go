@@ -90,6 +90,10 @@ func (s *settings) rules(now time.Time, produceVersion int16) batch.Rules {
 	return r
 }
 
+// queues reports whether an append may return before its write. A sync, or a round of the journal, then comes before its answer.
+// Without syncs, the answer says that the system has the bytes.
+func (s *settings) queues() bool { return s.mode != flushOS }
+
 // flushDelay is flush.ms, if the topic has it and it means anything.
 func (s *settings) flushDelay() (time.Duration, bool) {
 	if s.mode != flushOS || s.flushMs == math.MaxInt64 {

@@ -15,6 +15,8 @@ type store interface {
 	SyncTo() (int64, error) // records only, what an append waits for
 	Sync() error            // everything, for a start that reads nothing
 	UnsyncedTail() (kafkalog.Tail, bool)
+	HasTailInMemory() bool
+	WriteQueued() error
 
 	ReadRegions(fetch, limit int64, maxBytes int) (*kafkalog.Regions, error)
 	LogStart() int64

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -30,19 +29,17 @@ type syncer struct {
 	failing func(err error)           // tells events that the log accepts no more appends; runs before the round is released
 	report  func(r *round, err error) // tells events and waiting fetches; runs after the round is released
 
-	tail   func() (kafkalog.Tail, bool) // what a sync would make durable, if that is bytes of one file
-	settle func() error                 // makes durable in the log itself what only the journal holds of it; see Log.settle
+	tail     func() (kafkalog.Tail, bool) // what a sync would make durable, if that is bytes of one file
+	inMemory func() bool                  // whether that tail is; it never waits
+	settle   func() error                 // makes durable in the log itself what only the journal holds of it; see Log.settle
 
 	// What follows belongs to the worker that has the log, see journalTurn.
 	key   journal.Key
 	taken *round        // that the worker before could not put into the journal
 	kept  kafkalog.Tail // the last that went into the journal
-	since kafkalog.Tail // what went into it that the device was not yet asked to write to the log itself
 	sides [2]bool       // of the journal, that hold something of the log
 
 	durable atomic.Int64 // offsets below it survive a power cut; never goes back
-
-	writingBack atomic.Bool // see writeBackWaitingLocked
 
 	mu struct {
 		sync.Mutex
@@ -61,22 +58,17 @@ type round struct {
 
 	appends      int
 	bytes        int64
-	writtenBack  int64 // of bytes, those whose write-back was started before the sync
 	logShare     int64
 	processShare int64
 	began, ended time.Time // of the sync
 	end          int64     // durable after it
 	journaled    bool      // by the journal alone
 	raised       bool      // it moved the watermark
-
-	copied   *copied // the bytes of the appends, if they are few; for the worker once the round is closed
-	uncopied bool    // not all of them were copied
 }
 
-// join puts an append into the round that the next sync will release: b was written to the log, nil if nothing was. Appends join in
-// the order in which they were written, and the caller then calls start. It returns the sticky failure, if there is one; the shares
-// then stay with the caller.
-func (s *syncer) join(b batch.Batch, bytes int64, h shares) (*round, error) {
+// join puts an append into the round that the next sync will release, and the caller then calls start. It returns the sticky
+// failure, if there is one; the shares then stay with the caller.
+func (s *syncer) join(bytes int64, h shares) (*round, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.failed != nil {
@@ -90,13 +82,6 @@ func (s *syncer) join(b batch.Batch, bytes int64, h shares) (*round, error) {
 	r.bytes += bytes
 	r.logShare += h.log
 	r.processShare += h.process
-	if s.flusher.journal.inUse() {
-		r.copyBatch(b)
-	} else {
-		r.uncopied = true
-		r.dropCopy()
-	}
-	s.writeBackWaitingLocked(r)
 	return r, nil
 }
 
@@ -232,7 +217,6 @@ func (s *syncer) failLocked(err error) {
 
 func (s *syncer) releaseLocked(r *round, err error) {
 	s.release(shares{log: r.logShare, process: r.processShare})
-	r.dropCopy()
 	r.err = err
 	close(r.done)
 }

@@ -110,6 +110,8 @@ func (d slowDisk) Open(name string, mode vfs.Mode) (vfs.File, error) {
 	return &slowFile{File: file, disk: d}, nil
 }
 
+func (slowDisk) KeepsReservations(string) bool { return true }
+
 type slowFile struct {
 	vfs.File
 	disk slowDisk
@@ -129,6 +131,8 @@ func (f *slowFile) queue(end int64, pause time.Duration) time.Duration {
 	f.idleAt = time.Now().Add(wait)
 	return wait
 }
+
+func (*slowFile) Preallocate(_, _ int64) error { return nil }
 
 func (f *slowFile) WriteBack(off, n int64) error {
 	f.queue(off+n, 0)
@@ -169,7 +173,7 @@ func TestOneProducerKeepsASlowDiskBusy(t *testing.T) {
 				require.NoError(t, d.env.Close())
 				c.disk.FS = d.mem
 				c.disk.perByte = 3 * time.Nanosecond
-				d.env = kafkalog.NewEnv(kafkalog.EnvOptions{FS: c.disk})
+				d.env = kafkalog.NewEnv(kafkalog.EnvOptions{FS: c.disk, TailBytes: 64 << 20})
 				defer func() {
 					<-time.After(time.Second) // the clock would stand still while stop waits for the lock of a sync
 					require.NoError(t, d.stop())

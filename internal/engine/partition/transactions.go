@@ -72,8 +72,7 @@ func (l *Log) LeadsIn(epoch int32) bool { return l.Leads() && l.epoch.Load() == 
 // storeOptions translates the options of an append. The appending lock is held.
 func (l *diskLog) storeOptions(o AppendOptions) (kafkalog.AppendOptions, error) {
 	options := kafkalog.AppendOptions{LeaderEpoch: l.front.epoch.Load(), Verify: o.Verify, Guard: o.Guard, EpochBumped: o.EpochBumped()}
-	// The request's next batch is received while this one is written. Without syncs, the answer says that the system has the bytes.
-	options.Queue = l.front.settings.Load().mode != flushOS
+	options.Queue = l.front.settings.Load().queues()
 	if o.Coordinator {
 		options.Origin = kafkalog.Coordinator
 		if o.LeaderEpoch != options.LeaderEpoch {

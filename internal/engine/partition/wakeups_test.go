@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/engine/partition/isr"
 )
 
@@ -106,46 +105,6 @@ func TestAConsumersCallbackFiresOnceAndOnlyForCommittedRecords(t *testing.T) {
 		require.Equal(t, []int{1, 0}, []int{followers, consumers})
 		require.NoError(t, l.Replica().Fetched(0, isr.Fetch{Node: 2, Offset: 1}))
 		require.Equal(t, []int{1, 1}, []int{followers, consumers})
-		require.NoError(t, d.stop())
-	})
-}
-
-func TestTheNewestBatchIsReadFromMemoryUntilTheLogMayHaveAnother(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := newDisk(t)
-		l := d.openLeader()
-		r := l.Replica()
-		fromMemory := func() bool {
-			read, err := r.Read(t.Context(), l.Offsets().LogEnd-1, 1<<20, true)
-			require.NoError(t, err)
-			defer read.Records.Release()
-			got, err := read.Records.AppendTo(nil)
-			require.NoError(t, err)
-			stored, err := l.disk.files().ReadRaw(l.Offsets().LogEnd-1, l.Offsets().LogEnd, 1<<20)
-			require.NoError(t, err)
-			require.Equal(t, stored.Bytes, got)
-			return read.Records.memory != nil
-		}
-		appendWith(t, nil, l, "a")
-		appendWith(t, nil, l, "lost")
-		require.True(t, fromMemory())
-
-		elect(t, l, 2, 1)
-		at, err := r.Position(t.Context())
-		require.NoError(t, err)
-		other := batch.Batch(one("of the other leader"))
-		other.SetBaseOffset(1)
-		other.SetLeaderEpoch(1)
-		require.NoError(t, r.Append(nil, at, other, 0, 0))
-		elect(t, l, 1, 2)
-		require.False(t, fromMemory())
-
-		appendWith(t, nil, l, "b")
-		require.True(t, fromMemory())
-		l.SetConfig(newSettingsOf(t, map[string]string{"cleanup.policy": "compact"}))
-		require.False(t, fromMemory())
-		appendWith(t, nil, l, "c")
-		require.False(t, fromMemory())
 		require.NoError(t, d.stop())
 	})
 }

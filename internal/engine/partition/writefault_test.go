@@ -19,11 +19,20 @@ func TestF10_WritesThatFailCostNothingThatWasAcknowledged(t *testing.T) {
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 4))
 		d := journaledDisk(t, 64<<10)
+		write := faultfs.OpWriteVectorAt // of a tail
+		if seed%2 == 0 {
+			require.NoError(t, d.stop())
+			d.tailBytes, write = 0, faultfs.OpWriteAt
+			d.boot()
+		}
 		logs := d.openAll(5)
 		var calls atomic.Int64
 		from, every := int64(rng.IntN(60)), 1+int64(rng.IntN(20))
+		if d.tailBytes > 0 { // few are written
+			from, every = from%4, 1+every%2
+		}
 		fault := faultfs.Fault{Err: errDevice, After: seed%3 == 1, Short: int64(seed % 3 / 2 * 30)}
-		d.faults.SetInjector(faultfs.When(faultfs.Matching(faultfs.OpWriteAt, "data/orders-*/*.log"), func(faultfs.Op) faultfs.Fault {
+		d.faults.SetInjector(faultfs.When(faultfs.Matching(write, "data/orders-*/*.log"), func(faultfs.Op) faultfs.Fault {
 			if n := calls.Add(1); n < from || n%every != 0 {
 				return faultfs.Fault{}
 			}

@@ -100,6 +100,8 @@ type Server struct {
 	MaxPendingConnections int
 	// JournalFrom is partition.JournalOptions.From, for tests.
 	JournalFrom int
+	// TailsAtOnce is hosting.Options.TailsAtOnce, for tests.
+	TailsAtOnce bool
 	// FS is the file system that DataDir is on; nil is the real one.
 	FS vfs.FS
 	// Now is the machine's clock; nil is time.Now. While it differs from the object store's and the other nodes', the node goes by theirs.

@@ -25,18 +25,20 @@ func NeedsSpace(op faultfs.Op) bool {
 	return false
 }
 
-// Disk counts the blocks of the files in a file system, so that deleting or shortening one frees space. It is safe for concurrent use.
+// Disk counts the blocks of the files in a file system, so that deleting or shortening one frees space. Reserved blocks
+// count as used. It is safe for concurrent use.
 type Disk struct {
 	files vfs.FS
 
 	mu        sync.Mutex
 	isLimited bool
-	capacity  int64 // bytes, if it is limited
-	countdown int   // calls that need space until it fills; negative is never
+	capacity  int64            // bytes, if it is limited
+	countdown int              // calls that need space until it fills; negative is never
+	reserved  map[string]int64 // by file, the position up to which it has blocks
 }
 
 // New returns a disk with plenty of space.
-func New(files vfs.FS) *Disk { return &Disk{files: files, countdown: -1} }
+func New(files vfs.FS) *Disk { return &Disk{files: files, countdown: -1, reserved: map[string]int64{}} }
 
 // FS returns the file system for the program under test.
 func (d *Disk) FS() vfs.FS { return reporting{FS: faultfs.New(d.files, d.inject), disk: d} }
@@ -95,17 +97,23 @@ func (d *Disk) freeLocked() int64 {
 }
 
 func (d *Disk) inject(op faultfs.Op) faultfs.Fault {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if op.Kind == faultfs.OpTruncate || op.Kind == faultfs.OpRename || op.Kind == faultfs.OpRemove {
+		delete(d.reserved, op.Name)
+	}
 	if !NeedsSpace(op) {
 		return faultfs.Fault{}
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	if d.countdown == 0 {
 		d.leaveLocked(0)
 	}
 	d.countdown--
 	if d.isLimited && d.needed(op) > d.freeLocked() {
 		return faultfs.Fault{Err: syscall.ENOSPC}
+	}
+	if op.Kind == faultfs.OpPreallocate {
+		d.reserved[op.Name] = max(d.reserved[op.Name], op.Off+op.Len)
 	}
 	return faultfs.Fault{}
 }
@@ -116,7 +124,7 @@ func (d *Disk) needed(op faultfs.Op) int64 {
 	if err != nil {
 		return max(blocksOf(op.Len), blockBytes)
 	}
-	return blocksOf(op.Off+op.Len) - blocksOf(info.Size())
+	return blocksOf(op.Off+op.Len) - blocksOf(max(info.Size(), d.reserved[op.Name]))
 }
 
 func blocksOf(bytes int64) int64 { return (bytes + blockBytes - 1) / blockBytes * blockBytes }
@@ -128,7 +136,7 @@ func (d *Disk) usedBelow(dir string) (bytes int64) {
 		if entry.IsDir() {
 			bytes += d.usedBelow(name)
 		} else if info, err := d.files.Stat(name); err == nil {
-			bytes += blocksOf(info.Size())
+			bytes += blocksOf(max(info.Size(), d.reserved[name]))
 		}
 	}
 	return bytes

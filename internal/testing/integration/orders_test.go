@@ -90,6 +90,17 @@ func TestEveryOrderOfAPowerCutOfAllNodes(t *testing.T) {
 	})
 }
 
+func TestEveryOrderOfATruncationOfSegmentsThatAreWrittenBehind(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Plain), WritesBehind: true,
+		Before: []nodes.Action{nodes.Write("t")},
+		Steps: []nodes.Action{
+			nodes.Write("t"), nodes.Elect("t", 2), nodes.Write("t"), nodes.CutPower(1, 2, 3), nodes.Start(1, 2, 3),
+			nodes.WithoutFaults(nodes.Write("t")),
+		},
+	})
+}
+
 func TestEveryOrderOfAJoinBesideAWipedDisk(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
 		Topics: topicOnAll(nodes.Plain),

@@ -13,10 +13,9 @@
 //
 // # Sharing the disk
 //
-// A sync waits for whatever the disk has queued, so background I/O is paced: journaled logs are written back at no more than
-// twice the rate of appends, compaction pauses while appends wait, and deleted files are freed 2 MiB at a time.
+// A sync waits for whatever the disk has queued, so background I/O is paced: the tails of logs are written back in small pieces
+// and in turns, compaction pauses while appends wait, and deleted files are freed 2 MiB at a time.
 //
-// Large appends that wait for a sync are written back at once, to keep the disk busy. The five batches that a producer has in
-// flight then take two syncs. Delaying the first would help a disk whose flush blocks writes, but slow down one that writes
-// meanwhile.
+// The five large batches that a producer has in flight take two syncs. Delaying the first would help a disk whose flush blocks
+// writes, but slow down one that writes meanwhile.
 package hosting

@@ -79,11 +79,12 @@ func (s *Set) openEngine() {
 	s.logEnv = kafkalog.NewEnv(kafkalog.EnvOptions{
 		FS: s.data.FS, Now: s.env.Now, Events: s.env.Traces.KafkaLogs(s.keepsAside(observe.KafkaLogs(s.env.Reg, s.env.Log, s.topics))),
 		MaxOpenFiles: c.MaxOpenFiles, Volume: s.data.Path, DataDir: s.data.Path,
+		TailBytes: c.TailBytes, TailFromBytes: s.tailFromBytes(),
 		// A fixed pause would be a fixed rate, and could keep a follower from ever catching up.
 		PaceColdRead: func(took time.Duration) { backoff.Yield(s.AppendsWaiting(), took) },
 	})
 	s.flusher = partition.NewFlusher(partition.FlusherOptions{
-		Workers: c.SyncWorkers, MaxUnsyncedBytes: c.MaxUnsyncedBytes, Now: s.env.Now, Journal: s.journalOptions(),
+		Workers: c.SyncWorkers, MaxUnsyncedBytes: c.MaxUnsyncedBytes - c.TailBytes, Now: s.env.Now, Journal: s.journalOptions(),
 	})
 	s.maintainer = partition.NewMaintainer(partition.MaintainerOptions{
 		Now: s.env.Now, InitialDelay: c.InitialTaskDelay, RetentionInterval: c.RetentionCheck,

@@ -25,6 +25,15 @@ func (s *Set) journalOptions() partition.JournalOptions {
 	}
 }
 
+// tailFromBytes is the size from which a segment is written behind the journal. Thousands of partitions that have only a few
+// records then reserve neither memory nor disk blocks.
+func (s *Set) tailFromBytes() int64 {
+	if s.config.TailsAtOnce {
+		return 0
+	}
+	return 64 << 10
+}
+
 // dropStaleJournal removes a journal that exists after a clean stop: it is older than the logs. It is removed before the
 // marker of the clean stop is.
 func (s *Set) dropStaleJournal() error {

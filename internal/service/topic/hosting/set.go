@@ -40,6 +40,10 @@ type Options struct {
 
 	// JournalFrom is [partition.JournalOptions].From.
 	JournalFrom int
+	// TailBytes is the part of MaxUnsyncedBytes that holds the newest records until their segments are written; 0 writes them at once.
+	TailBytes int64
+	// TailsAtOnce gives even the smallest segment a tail in memory, for tests.
+	TailsAtOnce bool
 }
 
 // LogSettings are the part of [Options] that the server's configuration sets. Zero values are the defaults.

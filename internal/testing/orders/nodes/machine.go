@@ -131,6 +131,7 @@ func (p *process) config(disk *memfs.FS) node.Config {
 		Log:           slog.New(traceHandler{process: p}),
 	}
 	config.SQL.Disabled = true
+	config.TailsAtOnce = m.cluster.scene.WritesBehind
 	if m.cluster.source != nil {
 		config.DefaultReplicationFactor = 3
 		config.MirrorSecret = strings.Repeat("secret", 10)

@@ -41,6 +41,8 @@ type Scene struct {
 	// Before runs without faults, once the topics are created.
 	Before []Action
 	Steps  []Action
+	// WritesBehind has even small segments written behind the journal, as large ones always are.
+	WritesBehind bool
 }
 
 // Topic has one partition.
