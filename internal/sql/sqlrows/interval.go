@@ -41,7 +41,8 @@ const intervalAmount = `[+-]?\d{1,19}(?:\.\d{1,12})?`
 
 var (
 	// intervalPart matches a clock such as -01:30:00, or an amount and its unit.
-	intervalPart = regexp.MustCompile(`^(?:([+-]?)(\d{1,19}):([0-5]\d)(?::([0-5]\d(?:\.\d{1,12})?))?(?: +|$)|(` + intervalAmount + `) *([a-z]+)(?: +|$))`)
+	intervalPart = regexp.MustCompile(`^(?:([+-]?)(\d{1,19}):([0-5]\d)(?::([0-5]\d(?:\.\d{1,12})?))?(?: +|$)|(` + intervalAmount + `) *([a-z]+) *)`)
+	onlySeconds  = regexp.MustCompile(`^` + intervalAmount + `$`)
 	isoInterval  = regexp.MustCompile(strings.ReplaceAll(`^P(?:#Y)?(?:#M)?(?:#W)?(?:#D)?(?:T(?:#H)?(?:#M)?(?:#S)?)?$`, "#", "("+intervalAmount+")"))
 	isoUnits     = []string{"y", "mon", "w", "d", "h", "m", "s"}
 )
@@ -56,6 +57,10 @@ func parseInterval(text []byte) (arrow.MonthDayNanoInterval, error) {
 				sum.add(amount, isoUnits[i])
 			}
 		}
+		return sum.total(false)
+	}
+	if onlySeconds.Match(text) {
+		sum.add(string(text), "s")
 		return sum.total(false)
 	}
 	rest := strings.TrimPrefix(strings.ToLower(string(text)), "@ ")

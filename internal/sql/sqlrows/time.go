@@ -13,7 +13,37 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 )
 
-// isISO excludes the dates and zones whose meaning depends on PostgreSQL's settings.
+const (
+	monthName = `(jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?|sep(tember)?|oct(ober)?|nov(ember)?|dec(ember)?)`
+	clockForm = `\d\d?:\d\d(:\d\d(\.\d+)?)?( ?[ap]m)?`
+)
+
+var (
+	unambiguousDate = regexp.MustCompile(`(?i)^([1-9]\d{3}([-/]\d\d?[-/]\d\d?|\d{4})|(\d\d?[ -]` + monthName + `[ -]|` + monthName + ` \d\d?,? )[1-9]\d{3})` +
+		`([T ]` + clockForm + `( ?(Z|UTC|GMT|[+-]\d\d(:?\d\d)?))?)?$`)
+	timeOfDay = regexp.MustCompile(`(?i)^` + clockForm + `$`)
+)
+
+// isUnambiguous excludes the dates and zones whose meaning depends on PostgreSQL's settings, such as 01/02/2026 and CST.
+func isUnambiguous(text []byte) bool { return isISO(text) || unambiguousDate.Match(text) }
+
+func isTimeOfDay(text []byte) bool { return hasOnly("0123456789:.")(text) || timeOfDay.Match(text) }
+
+// withSpecialDates lets a parser of dates or timestamps take "epoch", and infinity in any case.
+func withSpecialDates(parse Parser, epoch string) Parser {
+	special := map[string]string{"epoch": epoch, "infinity": "infinity", "+infinity": "infinity", "-infinity": "-infinity"}
+	return func(row, text []byte) ([]byte, error) {
+		longer, err := parse(row, text)
+		if err == nil {
+			return longer, nil
+		}
+		if usual, isSpecial := special[strings.ToLower(string(text))]; isSpecial {
+			return parse(row, []byte(usual))
+		}
+		return nil, err
+	}
+}
+
 func isISO(text []byte) bool {
 	rest := bytes.TrimLeft(text, "0123456789+-:. T")
 	isKnownZone := len(rest) == 0 || string(rest) == "Z" || string(rest) == "UTC"
@@ -22,15 +52,15 @@ func isISO(text []byte) bool {
 
 func timestampParser(t *arrow.TimestampType, zone *time.Location) Parser {
 	if t.TimeZone == "" {
-		return fixedParser(t, lossless, isISO)
+		return fixedParser(t, lossless, isUnambiguous)
 	}
-	parse := fixedParser(&arrow.TimestampType{Unit: t.Unit, TimeZone: zone.String()}, lossless, isISO)
+	parse := fixedParser(&arrow.TimestampType{Unit: t.Unit, TimeZone: zone.String()}, lossless, isUnambiguous)
 	return func(row, text []byte) ([]byte, error) {
 		if longer, err := parse(row, text); err == nil {
 			return longer, nil
 		}
 		if local, named, found := cutZoneName(text); found {
-			return fixedParser(&arrow.TimestampType{Unit: t.Unit, TimeZone: named}, lossless, isISO)(row, local)
+			return fixedParser(&arrow.TimestampType{Unit: t.Unit, TimeZone: named}, lossless, isUnambiguous)(row, local)
 		}
 		instant, err := time.Parse("2006-01-02 15:04:05-07:00:00", string(text)) // many zones once had an offset with seconds
 		if err != nil {
@@ -44,7 +74,9 @@ func timestampParser(t *arrow.TimestampType, zone *time.Location) Parser {
 func cutZoneName(text []byte) (local []byte, zone string, found bool) {
 	local, name, _ := bytes.CutLast(text, []byte(" "))
 	zone = string(name)
-	if !strings.Contains(zone, "/") && zone != "GMT" {
+	if strings.EqualFold(zone, "utc") {
+		zone = "UTC"
+	} else if !strings.Contains(zone, "/") {
 		return nil, "", false
 	}
 	_, err := time.LoadLocation(zone)

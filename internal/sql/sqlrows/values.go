@@ -46,11 +46,11 @@ func NewParser(column arrow.Field, zone *time.Location) Parser {
 	case *arrow.Float64Type:
 		return trimmed(floatParser(64))
 	case *arrow.TimestampType:
-		return trimmed(asPrintedOr(t, timestampParser(t, zone)))
+		return trimmed(withSpecialDates(asPrintedOr(t, timestampParser(t, zone)), "1970-01-01 00:00:00Z"))
 	case *arrow.Date32Type, *arrow.Date64Type:
-		return trimmed(asPrintedOr(t, fixedParser(t, lossless, isISO)))
+		return trimmed(withSpecialDates(asPrintedOr(t, fixedParser(t, lossless, isUnambiguous)), "1970-01-01"))
 	case *arrow.Time32Type, *arrow.Time64Type:
-		return trimmed(fixedParser(t, lossless, hasOnly("0123456789:.")))
+		return trimmed(fixedParser(t, lossless, isTimeOfDay))
 	case *arrow.MonthDayNanoIntervalType:
 		return trimmed(appendInterval)
 	case *arrow.DurationType:
@@ -128,7 +128,11 @@ func textParser(isJSON bool) Parser {
 }
 
 func bytesParser(column arrow.Field) Parser {
+	isUUID := pgtypes.Of(column).OID == pgtype.UUIDOID
 	return func(row, text []byte) ([]byte, error) {
+		if isUUID && bytes.HasPrefix(text, []byte("{")) && bytes.HasSuffix(text, []byte("}")) {
+			text = text[1 : len(text)-1]
+		}
 		value, isValid := pgtypes.ParseBytes(column, string(text))
 		if !isValid {
 			return nil, errValue

@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5/pgtype"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
@@ -116,6 +117,23 @@ func TestAConstantIsStoredExactlyOrRefused(t *testing.T) {
 		{"interval", "'0.0000001 seconds'", refused},
 		{"interval", "'3000000 hours'", refused},
 		{"interval", "'P'", refused},
+		{"interval", "'1h30m'", "01:30:00"},
+		{"interval", "'3600'", "01:00:00"},
+		{"date", "'2026/01/02'", "2026-01-02"},
+		{"date", "'20260102'", "2026-01-02"},
+		{"date", "'2 Jan 2026'", "2026-01-02"},
+		{"date", "'epoch'", "1970-01-01"},
+		{"date", "'2 Jan 26'", refused},
+		{"time", "'1:02:03 PM'", "13:02:03"},
+		{"timestamp", "'January 2, 2026 3:04 pm'", "2026-01-02 15:04:00"},
+		{"timestamp", "'epoch'", "1970-01-01 00:00:00"},
+		{"timestamptz", "'Epoch'", "1970-01-01 00:00:00+00"},
+		{"timestamptz", "'Infinity'", "infinity"},
+		{"timestamptz", "'20260102'", "2026-01-01 22:00:00+00"},
+		{"timestamptz", "'2026-01-02 03:04:05 utc'", "2026-01-02 03:04:05+00"},
+		{"timestamptz", "'2026/01/02 03:04 GMT'", "2026-01-02 03:04:00+00"},
+		{"timestamptz", "'2026-01-02 03:04 UTC+3'", refused},
+		{"uuid", "'{a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11}'", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"},
 		{"timestamptz", "'2026-07-01 12:00 Europe/Berlin'", "2026-07-01 10:00:00+00"},
 		{"timestamptz", "'2026-07-01 12:00 Europe/Bergen'", refused},
 		{"int[]", "'[1]'", refused},
@@ -124,7 +142,7 @@ func TestAConstantIsStoredExactlyOrRefused(t *testing.T) {
 		{"text[]", `array['a"b', 'NULL', '']`, `{"a\"b","NULL",""}`},
 		{"text[]", "array[1]", forDuckDB},
 	} {
-		require.Equal(t, c.want, inserted(t, c.column, c.constant, true), "%s in %s", c.constant, c.column)
+		assert.Equal(t, c.want, inserted(t, c.column, c.constant, true), "%s in %s", c.constant, c.column)
 	}
 }
 

@@ -8,7 +8,7 @@ import random
 import sys
 import unittest
 from contextlib import closing
-from itertools import product
+from itertools import cycle, product
 from typing import Any
 
 import pandas as pd
@@ -40,14 +40,15 @@ NUMBERS += ["", "NA", "NaN", "inf", "5%", "-", "1-", "1_0", "16777217"]
 TIMES = ["2026-01-02", "2026-1-2", "2026-02-30", "01/02/2026", "26-01-02", "infinity", "0044-03-15 BC", "0000-01-01", "10:00", "24:00:00"]
 TIMES += [f"2026-07-01{clock}" for clock in ("T10:00", " 10:00:00Z", " 10:00+02", " 10:00:00-0330", " 10:00 UTC", " 10:00 UTC+3")]
 TIMES += ["2026-03-08 02:30:00", "2026-11-01 01:30:00", "2026-01-01 00:00:00.0000006", "1880-01-01 00:00:00-03:30:52", "2026-07-01 10:00 Asia/Tokyo"]
+TIMES += ["2026/1/2", "20260102", "2-Jan-2026", "January 2, 2026 3:04 pm", "2026-01-02 12:00AM utc", "1:02 PM", "13:02 PM", "Epoch", "-Infinity"]
 SPELLINGS = {
     ("smallint", "real", "float8", "numeric(9, 4)", "text"): NUMBERS,
     ("date", "time", "timestamp", "timestamptz"): TIMES,
     ("boolean",): ["t", "TRUE", " no ", "on", "2", ""],
     ("interval",): ["5", "1 year 2 mons", "-1 days +02:00:00", "-1 days 02:00:00", "1:30", "100:00:00.5", "1 day 1.5 seconds"]
-    + ["1 hour", "90 Mins ago", "@ 1.5 weeks", "-1.25 days 3h", "1.5 years", "1 hour 01:00", "1.5 s 2 ms", "P1Y2M3WT4H0.5S", "PT", "1 day ago ago"],
+    + ["1 hour", "90 Mins ago", "@ 1.5 weeks", "-1.25 days 3h", "1.5 years", "1 hour 01:00", "1.5 s 2 ms", "P1Y2M3WT4H0.5S", "PT", "1 day ago ago", "1h30m", "1d2h", "1h-30m", "1.5"],
     ("text[]", "int[]"): ["{}", "{ }", "{ 1 , null }", '{"1",}', "{,}", "{{1}}", "{1}}", '{"1"2}', "{a b}", "[1]", "{", '{"}'],
-    ("bytea", "uuid", "json"): ["", "\\x0", "\\x00FF", "a\\\\\\001", "0" * 32, "{"],
+    ("bytea", "uuid", "json"): ["", "\\x0", "\\x00FF", "a\\\\\\001", "0" * 32, "{", "{" + "0" * 32 + "}"],
 }
 # Other forms of constants than a text in quotes.
 CONSTANTS = {
@@ -62,19 +63,35 @@ CONSTANTS = {
     "int[]": ["array[1, null, -3]", "'{1,2}'::int[]"],
     "text[]": ["""array['a"b', 'NULL', '', ' [x, ''y''] ']""", "array[1]"],
 }
-# The first two need no worker.
+# Each gives the row 1 or 2 its values. Only the first two need no worker.
 ASSIGNMENTS = [
-    "insert into t (id, value) values (2, @)",
-    "update t set value = @ where id = 1",
-    "insert into t (id, value) values (2, @) returning value",
-    "update t set value = @ where city = 'Bergen' returning value",
+    "insert into t (id, {columns}) values (2, {values})",
+    "update t set {pairs} where id = 1",
+    "insert into t (id, {columns}) values (2, {values}) returning {columns}",
+    "update t set {pairs} where city = 'Bergen' returning {columns}",
+    "insert into t (id, city, {columns}) values (2, upper('x'), {values})",
+    "insert into t ({columns}, id) select {values}, id + 1 from t",
+    "insert into t (id, {columns}) values (1, {values}) on conflict (id) do update set {excluded} where t.city is not null",
+    "merge into t using (values (1)) s(k) on id = k when matched then update set {pairs}",
+    "merge into t using (values (2)) s(k) on id = k when not matched then insert (id, {columns}) values (k, {values})",
 ]
-RARER_ASSIGNMENTS = [
-    "insert into t (id, city, value) values (2, upper('x'), @), (3, null, null)",
-    "insert into t (value, id) select @, id + 1 from t",
-    "insert into t (id, value) values (1, @) on conflict (id) do update set value = excluded.value where t.city is not null",
-    "merge into t using (values (1), (2)) s(k) on id = k when matched then update set value = @ when not matched then insert values (k, '', @)",
-]
+
+
+def assignment(form: str, constants: dict[str, str]) -> bytes:
+    """Takes one of ASSIGNMENTS, and the constants by their columns."""
+    return form.format(
+        columns=", ".join(constants),
+        values=", ".join(constants.values()),
+        pairs=", ".join(f"{column} = {constant}" for column, constant in constants.items()),
+        excluded=", ".join(f"{column} = excluded.{column}" for column in constants),
+    ).encode()
+
+
+def first_row(cursor: psycopg.Cursor[Any]) -> list[bytes | None]:
+    """Returns its values as they were sent."""
+    result = cursor.pgresult
+    assert result is not None
+    return [result.get_value(0, at) for at in range(result.nfields)]
 
 
 def copy_in(db: psycopg.Connection[Any], statement: str, data: bytes, piece: int = 1 << 16) -> None:
@@ -196,40 +213,54 @@ class Writes(Scene):
                 with self.subTest(kind):
                     self.assert_same_rows()
 
-    def outcome(self, db: psycopg.Connection[Any], statement: str, values: Any = None) -> set[str]:
-        """Returns the text of the value that a statement stores and returns, or the code of its error. It leaves the table as it was."""
+    def code_of(self, form: str, constants: dict[str, str], values: Any) -> str | None:
+        """Returns the SQLSTATE with which the listener refuses an assignment, or None."""
         try:
-            result = db.execute(statement.encode(), values).pgresult
+            self.ours.execute(assignment(form, constants), values)
         except psycopg.DatabaseError as error:
-            return {f"error {error.sqlstate}"}
-        stored = db.execute("select value from t where value is not null").pgresult
-        assert result is not None and stored is not None
-        found = {repr(each.get_value(row, 0)) for each in (result, stored) for row in range(each.ntuples)}
-        db.execute("delete from t where id in (2, 3)")
-        db.execute("update t set value = null where id = 1")
-        return found
+            return error.sqlstate
+        return None
 
-    def assert_same_in_each(self, statements: list[str], constant: str, values: Any = None) -> None:
-        """The value is PostgreSQL's, or all the statements refuse it."""
-        outcomes = [self.outcome(self.ours, each.replace("@", constant), values) for each in statements]
-        self.assertEqual(outcomes, [outcomes[0]] * len(outcomes))
-        if not min(outcomes[0]).startswith("error"):
-            self.assertEqual(outcomes[0], self.outcome(self.theirs, statements[0].replace("@", constant), values))
+    def assert_same_in_each_statement(self, kind: str, constants: list[str], values: Any = None) -> None:
+        """Each constant has PostgreSQL's value in all of ASSIGNMENTS, or is refused with and without a worker."""
+        by_column = {f"v{at}": constant for at, constant in enumerate(constants)}
+        self.recreate(f"id int primary key, city text, {', '.join(f'{column} {kind}' for column in by_column)}")
+        self.both("insert into t (id, city) values (1, 'Bergen')")
+        taken = {}
+        for form, (column, constant) in zip(cycle(ASSIGNMENTS[2:4]), by_column.items()):
+            if code := self.code_of(ASSIGNMENTS[1], {column: constant}, values):
+                with self.subTest(kind, refused=constant, values=values):
+                    self.assertEqual(self.code_of(form, {column: constant}, values), code)
+            else:
+                taken[column] = constant
+        self.assertTrue(taken, f"{kind} takes none of {constants}")
+        wanted = first_row(self.theirs.execute(assignment(ASSIGNMENTS[3], taken), values))
+        for form in ASSIGNMENTS:
+            self.ours.execute("delete from t where id in (1, 2)")
+            self.ours.execute("insert into t (id, city) values (1, 'Bergen')")
+            with self.subTest(kind, form=form, values=values):
+                returned = self.ours.execute(assignment(form, taken), values)
+                stored = self.ours.execute(f"select {', '.join(taken)} from t order by id desc limit 1".encode())
+                for got in (returned, stored) if returned.description else (stored,):
+                    self.assertEqual(list(zip(taken.values(), first_row(got), strict=True)), list(zip(taken.values(), wanted, strict=True)))
 
     def test_a_constant_means_the_same_whatever_else_its_statement_has(self) -> None:
         self.start("--sql-python", sys.executable)
+        spellings = {kind: texts for kinds, texts in SPELLINGS.items() for kind in kinds}
+        for kind in dict.fromkeys([*spellings, *EXTREMES, *CONSTANTS]):
+            quoted = [f"'{text}'" for text in [*spellings.get(kind, ()), *EXTREMES.get(kind, ())]]
+            with self.subTest(kind):
+                self.assert_same_in_each_statement(kind, [*quoted, *CONSTANTS.get(kind, ())])
+
+    def test_a_parameter_means_the_same_whatever_else_its_statement_has(self) -> None:
+        self.start("--sql-python", sys.executable)
         r = random.Random(SEED)
-        texts = {kind: list(spellings) for kinds, spellings in SPELLINGS.items() for kind in kinds}
-        for kind in dict.fromkeys([*texts, *EXTREMES, *CONSTANTS, *VALUES]):
-            self.recreate(f"id int primary key, city text, value {kind}")
-            self.both("insert into t values (1, 'Bergen', null)")
-            known = [*texts.get(kind, ()), *EXTREMES.get(kind, ())]
-            for constant in [*(f"'{each}'" for each in known), *CONSTANTS.get(kind, ())]:
-                with self.subTest(kind, constant=constant):
-                    self.assert_same_in_each(ASSIGNMENTS, constant)
-            for value in [*r.sample(known, min(2, len(known))), *([VALUES[kind](r)] if kind in VALUES else [])]:
-                with self.subTest(kind, parameter=value):
-                    self.assert_same_in_each(ASSIGNMENTS + RARER_ASSIGNMENTS, "%(value)s", {"value": value})
+        texts = {"boolean": "on", "interval": "-1 days +02:00:00", "bytea": r"\x4142", "timestamp": "2026-01-02 03:04:05+01", "text[]": "{x,y}"}
+        for kind in dict.fromkeys([*VALUES, *texts]):
+            values = {"typed": VALUES[kind](r)} if kind in VALUES else {}
+            values |= {"untyped": texts[kind]} if kind in texts else {}
+            with self.subTest(kind):
+                self.assert_same_in_each_statement(kind, [f"%({name})s" for name in values], values)
 
     def test_pandas_creates_replaces_and_appends_with_its_default_batches(self) -> None:
         self.start("--sql-python", sys.executable)

@@ -7,6 +7,7 @@ import base64
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from functools import cache, partial
 
 import pyarrow as pa
 
@@ -26,7 +27,7 @@ _AFTER_SELECT_LIST = ("from", "where", "group", "having", "order", "limit", "off
 _MERGING = ("union", "except", "intersect")
 _FLOAT = re.compile(r'(?<!")\bFLOAT\b(?!")')  # which has 64 bits for a client of PostgreSQL
 
-_Assignment = tuple[str | int, Part]  # the name or the position of a column, and a value
+_Row = tuple[list[str] | None, list[Part]]  # the names of some columns, or None for all, and their values
 
 
 def with_read_constants(engine: Engine, statement: Statement, parameters: Sequence[Document] = ()) -> Statement:
@@ -35,15 +36,15 @@ def with_read_constants(engine: Engine, statement: Statement, parameters: Sequen
         return statement
     try:
         found = clauses_of(statement)
-        assigned = [(column, _without_parentheses(value)) for column, value in _assignments(found)]
+        rows = [(columns, list(map(_without_parentheses, values))) for columns, values in _assigned_rows(found)]
     except InvalidError:  # which is raised again when the statement runs
         return statement
-    has_values = all("text" in each for each in parameters)
-    candidates = [(column, value) for column, value in assigned if _may_be_constant(statement, value, has_values)]
-    if all(value.text.isdecimal() for _, value in candidates):  # which DuckDB passes on exactly
+    has_values = engine.reads_postgres and all("text" in each for each in parameters)
+    candidates = {value for _, values in rows for value in values if _may_be_constant(statement, value, has_values)}
+    if all(value.text.isdecimal() for value in candidates):  # which DuckDB passes on exactly
         return statement
     table = engine.describe_target(statement, found.target)
-    by_column = _by_column(table, candidates) if table else {}
+    by_column = _by_column(table, rows, candidates) if table else {}
     if table is None or not by_column:
         return statement
     constants = {name: list(dict.fromkeys(value.text for value in values)) for name, values in by_column.items()}
@@ -56,26 +57,25 @@ def with_read_constants(engine: Engine, statement: Statement, parameters: Sequen
     return statement.replaced(texts)
 
 
-def _assignments(found: Clauses) -> Iterator[_Assignment]:
-    for clause in found.clauses:
-        yield from zip(clause.columns or range(len(clause.parts)), clause.parts, strict=False)
+def _assigned_rows(found: Clauses) -> list[_Row]:
+    rows = [(clause.columns, clause.parts) for clause in found.clauses]
     if found.inserted and not found.target.by_name:
-        for row in _rows(found.inserted.copy()):
-            yield from zip(found.target.columns or range(len(row)), row, strict=False)
+        rows += [(found.target.columns, values) for values in _inserted_rows(found.inserted.copy())]
+    return rows
 
 
-def _rows(query: Part) -> list[list[Part]]:
-    """Returns those of VALUES, or the list of a SELECT, if each value goes to its column as it is."""
+def _inserted_rows(query: Part) -> list[list[Part]]:
+    """Returns those of VALUES, or the list of a SELECT, unless other rows have a part in their types."""
     query = _without_parentheses(query)
-    if len(query.copy().until(*_MERGING).indexes) < len(query.indexes):
+    if query.take("with"):
+        query.until("select", "values")
+    if query.copy().until(*_MERGING).indexes != query.indexes:
         return []
     if query.take("values"):
         return [row.parenthesized().items() for row in query.until("order", "limit", "offset").items()]
     if not query.take("select") or query.peek() in ("distinct", "all"):
         return []
-    items = [item.until("as") if item.text.rstrip()[-1:] != "*" else item for item in query.until(*_AFTER_SELECT_LIST).items()]
-    may_expand = any(re.search(r"(?i)^\*|\.\s*\*|\b(columns|unnest)\s*\(", item.text) and item.peek()[:1] != "'" for item in items)
-    return [] if may_expand else [items]
+    return [[item.until("as") for item in query.until(*_AFTER_SELECT_LIST).items()]]
 
 
 def _without_parentheses(value: Part) -> Part:
@@ -91,18 +91,23 @@ def _without_parentheses(value: Part) -> Part:
 def _may_be_constant(statement: Statement, value: Part, has_parameters: bool) -> bool:
     """Spares the server most expressions. It decides about the others."""
     tokens = [statement.tokens[at] for at in value.indexes]
-    if not tokens or (not has_parameters and any(token.text == "$" for token in tokens)):
+    if not tokens or (not has_parameters and any(token.text in ("$", "?") for token in tokens)):
         return False
     return not tokens[0].is_name or value.peek() == "array" or any(token.text.endswith(("'", "$")) for token in tokens[1:6])
 
 
-def _by_column(table: Description, assigned: list[_Assignment]) -> dict[str, list[Part]]:
-    """Leaves out the columns that the table lacks, which the statement reports when it runs."""
+def _by_column(table: Description, rows: list[_Row], wanted: set[Part]) -> dict[str, list[Part]]:
+    """Leaves out a row with another number of values than columns, as if a * stands for several, and the columns that the table lacks."""
     found: dict[str, list[Part]] = {}
-    for column, value in assigned:
-        with suppress(InvalidError, IndexError):
-            field = field_of(table, column) if isinstance(column, str) else table.schema.field(column)
-            found.setdefault(field.name, []).append(value)
+    field = cache(partial(field_of, table))
+    all_columns = table.schema.names
+    for columns, values in rows:
+        if len(columns or all_columns) != len(values):
+            continue
+        for column, value in zip(columns or all_columns, values, strict=True):
+            if value in wanted:
+                with suppress(InvalidError):  # which is raised again when the statement runs
+                    found.setdefault(field(column).name, []).append(value)
     return found
 
 
