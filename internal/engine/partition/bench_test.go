@@ -72,6 +72,42 @@ func BenchmarkBurst(b *testing.B) {
 	}
 }
 
+// BenchmarkLiveTraffic is a request with a batch for each of 6 of 12 partitions, which three consumers then read. It compares
+// segments that are written behind the journal with those that are written at once.
+func BenchmarkLiveTraffic(b *testing.B) {
+	for _, tailBytes := range []int64{0, 64 << 20} {
+		b.Run(fmt.Sprintf("tails=%dMiB", tailBytes>>20), func(b *testing.B) {
+			logs, closeAll := benchLogsWithTails(b, "group", 12, tailBytes)
+			defer closeAll()
+			records := benchBatch(b, benchBatchBytes)
+			appends := make([]*Append, 6)
+			var response []byte
+			b.ReportAllocs()
+			for i := 0; b.Loop(); i++ {
+				written := logs[i%2*6:][:6]
+				var wakeups Wakeups
+				for j, l := range written {
+					var err error
+					appends[j], err = l.Append(b.Context(), records, AppendOptions{Acks: -1, Wakeups: &wakeups})
+					require.NoError(b, err)
+					records.SetBaseOffset(0)
+				}
+				wakeups.Send()
+				for j, l := range written {
+					require.NoError(b, appends[j].Wait(b.Context()))
+					for range 3 {
+						read, err := l.Read(b.Context(), appends[j].BaseOffset, ReadUncommitted, 1<<20, true)
+						require.NoError(b, err)
+						response, err = read.Records.AppendTo(response[:0])
+						require.NoError(b, err)
+						read.Records.Release()
+					}
+				}
+			}
+		})
+	}
+}
+
 const benchBatchBytes = 16 << 10
 
 func benchmarkAck(b *testing.B, mode string, logs, producers int) {
@@ -110,12 +146,16 @@ func benchmarkAck(b *testing.B, mode string, logs, producers int) {
 	closeAll()
 }
 
-// benchLogs opens logs on the real disk, with the journal that a server has.
+// benchLogs opens logs on the real disk, with the journal and the tails that a server has.
 func benchLogs(b *testing.B, mode string, n int) (opened []*Log, closeAll func()) {
+	return benchLogsWithTails(b, mode, n, 64<<20)
+}
+
+func benchLogsWithTails(b *testing.B, mode string, n int, tailBytes int64) (opened []*Log, closeAll func()) {
 	dir := b.TempDir()
 	config, err := topicconfig.Parse(map[string]string{"tidemark.flush": mode})
 	require.NoError(b, err)
-	env := kafkalog.NewEnv(kafkalog.EnvOptions{})
+	env := kafkalog.NewEnv(kafkalog.EnvOptions{TailBytes: tailBytes, TailFromBytes: 64 << 10})
 	flusher := NewFlusher(FlusherOptions{Journal: JournalOptions{FS: vfs.OS(), Dir: dir}})
 	maintainer := NewMaintainer(MaintainerOptions{})
 	opened = make([]*Log, n)
