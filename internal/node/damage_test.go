@@ -278,6 +278,7 @@ func requireRepairable(t *testing.T, m *nodetest.Machine, outcome string) {
 
 func TestU24_ADamagedJournalIsKeptAndTheServerStarts(t *testing.T) {
 	m := journalMachine(t)
+	m.Config.TailsAtOnce = false // so that the segments have all records
 	m.Start()
 	c := client(t, m, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	createTopic(t, c, 20, nil, "orders")

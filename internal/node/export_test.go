@@ -10,11 +10,10 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
-// WithJournal returns a configuration that uses the shared journal even for one dirty log, and writes even small
-// segments behind it. By default it takes two such logs at the same moment, which depends on scheduling.
+// WithJournal returns a configuration that uses the shared journal even for one dirty log. By default it takes two at the
+// same moment, which depends on scheduling.
 func WithJournal(c Config) Config {
 	c.JournalFrom = 1
-	c.TailsAtOnce = true
 	return c
 }
 

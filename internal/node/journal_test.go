@@ -247,6 +247,7 @@ func TestF10_APartitionWhoseRecordsOnlyTheJournalHasWaitsForSpace(t *testing.T) 
 func journalMachine(t *testing.T) *nodetest.Machine {
 	m := machine(t)
 	m.Config = node.WithJournal(m.Config)
+	m.Config.TailsAtOnce = true
 	return m
 }
 
