@@ -90,7 +90,7 @@ func TestU08_ACheckTellsWhatTheJournalHoldsAndThatItIsDamaged(t *testing.T) {
 	require.Contains(t, got.Out, "  problem: a full or failing disk kept it from being replayed")
 }
 
-func TestADumpHasTheRecordsThatOnlyTheJournalHolds(t *testing.T) {
+func TestADumpAndACheckSeeTheJournalByAnyPath(t *testing.T) {
 	dataDir := storedLines(t, "zero", "one", "only in the journal")
 	journalLast(t, dataDir)
 	require.NoError(t, os.Remove(filepath.Join(dataDir, ".kafka_cleanshutdown")))
@@ -98,6 +98,9 @@ func TestADumpHasTheRecordsThatOnlyTheJournalHolds(t *testing.T) {
 	t.Chdir(dataDir)
 	for _, path := range []string{"t-0", filepath.Join(dataDir, "t-0", "00000000000000000000.log")} {
 		require.Contains(t, done(t, "", "log", "dump", "--records", path), "only in the journal")
+	}
+	for _, path := range []string{".", "t-0"} {
+		require.Contains(t, done(t, "", "log", "check", path), "t-0  ok  offsets 0 to 3")
 	}
 	require.Equal(t, before, onTree(t, dataDir))
 }

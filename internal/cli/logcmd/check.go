@@ -98,7 +98,10 @@ func (k *checkRun) path(ctx context.Context, path string) error {
 		}
 		fsys, proven := vfs.OS(), int64(0)
 		if data != nil {
-			fsys, proven = data.FS(), data.Proven(filepath.Base(dir))
+			proven = data.Proven(filepath.Base(dir))
+			if fsys, err = replayedFiles(data, dir); err != nil {
+				return err
+			}
 		}
 		k.add(inspect.CheckLog(fsys, dir, proven))
 	}

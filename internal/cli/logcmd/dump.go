@@ -48,13 +48,16 @@ records that only the journal has.`,
 // withJournal returns the files of a partition, or of one of its segments, as a replay of the journal would leave them. They are
 // usable even with an error, which says what was not replayed.
 func withJournal(ctx context.Context, path string) (vfs.FS, error) {
-	if info, err := vfs.OS().Stat(path); err != nil || (!info.IsDir() && filepath.Ext(path) != ".log") {
+	info, err := vfs.OS().Stat(path)
+	hasRecords := err == nil && (info.IsDir() || filepath.Ext(path) == ".log")
+	if !hasRecords {
 		return vfs.OS(), nil // the dump reports a missing file
-	} else if !info.IsDir() {
+	}
+	if !info.IsDir() {
 		path = filepath.Dir(path)
 	}
-	_, dir, err := dataDirOf(path)
-	if err != nil || dir == "" {
+	resolved, dir, err := dataDirOf(path)
+	if err != nil || dir == "" || dir == resolved {
 		return vfs.OS(), err
 	}
 	if exists, err := journal.Exists(vfs.OS(), dir); err != nil || !exists {
@@ -67,23 +70,9 @@ func withJournal(ctx context.Context, path string) (vfs.FS, error) {
 	if err != nil {
 		return vfs.OS(), err
 	}
-	return replayedFS{FS: data.FS(), named: path, dataDir: dir}, errors.Join(data.JournalProblem(), data.Close())
-}
-
-// replayedFS opens the files of a partition by their paths in the data directory, under which the replay has changed them.
-type replayedFS struct {
-	vfs.FS
-	named   string // the partition's directory, as the user gave it
-	dataDir string
-}
-
-func (f replayedFS) Open(name string, mode vfs.Mode) (vfs.File, error) {
-	resolved, _, err := dataDirOf(f.named)
+	files, err := replayedFiles(data, path)
 	if err != nil {
-		return nil, err
+		files = vfs.OS()
 	}
-	if filepath.Dir(resolved) != f.dataDir { // a link in the data directory leads elsewhere
-		resolved = filepath.Join(f.dataDir, filepath.Base(f.named))
-	}
-	return f.FS.Open(filepath.Join(resolved, filepath.Base(name)), mode)
+	return files, errors.Join(err, data.JournalProblem(), data.Close())
 }
