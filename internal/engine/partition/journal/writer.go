@@ -205,9 +205,9 @@ func (w *Writer) writeRound() error {
 }
 
 // zerosAhead is how far a small round writes a side that is used for the first time.
-const zerosAhead = 256 << 10
+const zerosAhead = 1 << 20
 
-// withZerosAhead returns what to write for a round. A sync that makes a file longer must write its metadata too, so a small round
+// withZerosAhead returns what to write for a round. A write to new blocks must sync the file's metadata too, so a small round
 // that does is followed by zeros, which the next ones overwrite.
 func (w *Writer) withZerosAhead(round []byte) []byte {
 	size, written := int64(len(round)), &w.written[w.side]
