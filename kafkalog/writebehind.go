@@ -125,7 +125,7 @@ func (l *Log) reserve(c *Config, s *segment, end int64) bool {
 		r.isUnsupported = true
 		return false
 	}
-	now := time.Now()
+	now := l.env.now()
 	if now.Sub(r.at) < reservationTime {
 		r.step = min(2*r.step, maxReservation)
 	} else {

@@ -95,7 +95,7 @@ func (m *behindModel) step(t *testing.T, rng *rand.Rand, mem vfs.FS) {
 		c.DirectIO, c.Preallocate = rng.IntN(2) == 0, rng.IntN(4) == 0
 		l.SetConfig(c)
 	default:
-		time.Sleep(time.Duration(rng.IntN(1000)) * time.Millisecond)
+		<-time.After(time.Duration(rng.IntN(1000)) * time.Millisecond)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestLogsThatShareAPoolOfTailsAgreeWithAPlainModel(t *testing.T) {
 				models[rng.IntN(len(models))].step(t, rng, mem)
 				require.LessOrEqual(t, env.TailBytes(), limit)
 			}
-			time.Sleep(2 * time.Second)
+			<-time.After(2 * time.Second)
 			require.Zero(t, env.TailBytes(), "idle logs keep no memory")
 			for _, m := range models {
 				require.Empty(t, m.log.Check())
@@ -156,7 +156,7 @@ func TestAnIdleTailIsWrittenWithinASecond(t *testing.T) {
 			require.Empty(t, storedRecords(t, mem, l))
 			logs = append(logs, l)
 		}
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		for _, l := range logs {
 			require.Equal(t, allBytes(t, l), storedRecords(t, mem, l))
 		}
@@ -197,7 +197,7 @@ func TestAfterAFailedWriteOfItsTailALogRefusesAppendsAndServesReads(t *testing.T
 		l := openBehind(t, behindEnv(t, disk, 8<<20), testDir, DefaultConfig())
 		queue(t, l, 3, 100)
 		disk.SetInjector(faultfs.FailMatching(faultfs.OpWriteVectorAt, "data/*/*.log", syscall.EIO))
-		time.Sleep(5 * time.Second)
+		<-time.After(5 * time.Second)
 		disk.SetInjector(nil)
 		require.ErrorIs(t, l.Failed(), syscall.EIO)
 		_, err := l.Append(data{}.build(t), queued)

@@ -45,7 +45,7 @@ func (p *defaultProducer) run(t *testing.T, count int, interval time.Duration) (
 	records, began := randomBatch(t, 16<<10), time.Now()
 	for filled, sent := 0, 0; sent < count; {
 		if sent == filled {
-			time.Sleep(time.Until(began.Add(time.Duration(filled) * interval)))
+			<-time.After(time.Until(began.Add(time.Duration(filled) * interval)))
 		}
 		p.inFlight <- struct{}{}
 		for ; filled < count && time.Since(began) >= time.Duration(filled)*interval; filled++ {
@@ -95,11 +95,11 @@ func TestJavasDefaultProducerKeepsUpOnADiskWithSlowSyncs(t *testing.T) {
 					if op.Kind != faultfs.OpSync || (path.Ext(op.Name) != ".log" && path.Base(op.Name) != journalFile) {
 						return faultfs.Fault{}
 					}
-					return faultfs.Fault{Hook: func() { time.Sleep(sync) }}
+					return faultfs.Fault{Hook: func() { <-time.After(sync) }}
 				})
 				producer := defaultProducer{logs: logs, waiting: make([][]time.Time, len(logs)), inFlight: make(chan struct{}, 5)}
 				delays := producer.run(t, 1500, 820*time.Microsecond)
-				time.Sleep(time.Second) // the clock would stand still while stop waits for the lock of a sync
+				<-time.After(time.Second) // the clock would stand still while stop waits for the lock of a sync
 				d.faults.SetInjector(nil)
 				slices.Sort(delays)
 				t.Logf("p50 %v, p99 %v, longest %v", delays[len(delays)/2], delays[len(delays)*99/100], slices.Max(delays))

@@ -185,8 +185,8 @@ func tidemarkSettings() []setting {
 			"Where the records are, fixed at creation: on disk, or in the object store alone. The server sets changelog on "+
 				"the topics of primary-key tables."),
 		boolSetting("tidemark.direct.io", func(c *Config) *bool { return &c.DirectIO }, false,
-			"Whether batches of 128 KiB or more bypass the page cache (Linux). A partition that gets them keeps its newest records "+
-				"in 2 MiB of memory, and older ones are read from the disk."),
+			"Whether batches of 128 KiB or more bypass the page cache (Linux). A partition that gets them keeps up to 1 MiB of its newest "+
+				"records in memory, and older ones are read from the disk."),
 	}
 }
 

@@ -431,7 +431,7 @@ func (s *Set) recovering(ctx context.Context, p logPlan) func(err error) {
 }
 
 // AppendsWaiting reports whether any append waits for a sync.
-func (s *Set) AppendsWaiting() bool { return s.UnsyncedBytes() > 0 }
+func (s *Set) AppendsWaiting() bool { return s.flusher.Stats().UnsyncedBytes > 0 }
 
-// UnsyncedBytes returns the size of the records that wait for a sync.
-func (s *Set) UnsyncedBytes() int64 { return s.flusher.Stats().UnsyncedBytes }
+// UnsyncedBytes returns the size of the records that wait for a sync, and of the logs' tails in memory.
+func (s *Set) UnsyncedBytes() int64 { return s.flusher.Stats().UnsyncedBytes + s.logEnv.TailBytes() }
