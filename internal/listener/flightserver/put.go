@@ -57,7 +57,7 @@ func (s *service) DoPut(stream flight.FlightService_DoPutServer) error {
 		writer, err := s.o.Tables.Writes.OpenWriter(ctx, command, schema, options)
 		in.takePacked = func(m arrowbatch.Message, metadata []byte) (bool, error) {
 			if info, err := parse[flightrpc.PutBatch](metadata); err == nil { // otherwise write reports the error
-				return writer.WritePacked(writing, m, info)
+				return writer.WritePacked(writing, m, info, in.pool)
 			}
 			return false, nil
 		}

@@ -5,8 +5,8 @@
 // frees it. The other buffers on the way to and from the store come from package bufpool, and each has one owner:
 //
 //	buffer                                      owner                 returned when
-//	a received batch, also decompressed         the call's handler    Writer.Write has succeeded
-//	a batch that was decoded from byte planes   gRPC                  it has been sent
+//	a received batch, also decompressed         the call's handler    the writer has taken it
+//	a batch that was decoded for a reader       gRPC                  it has been sent
 //	a WAL object                                its PUT's goroutine   the first attempt has succeeded
 //	a part of an upload to S3                   the upload            its request has ended
 //

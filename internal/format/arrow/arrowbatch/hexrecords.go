@@ -123,9 +123,13 @@ func widenHexPattern(pattern, record []byte) (changed int) {
 func writeHexRecords(to, raw []byte, pieces []hexPiece, length int, gap uint64) (done int) {
 	w := bitWriter{to: unsafe.Pointer(&to[0])}
 	for ; len(raw) >= length+8; raw = raw[length:] {
+		record := unsafe.Pointer(&raw[0])
 		for i := range pieces {
 			p := &pieces[i]
-			word := le.Uint64(raw[p.at:])
+			word := le.Uint64((*[8]byte)(unsafe.Add(record, p.at))[:])
+			if p.bits == 0 && word&p.covered == p.fixed {
+				continue
+			}
 			values := (word&(15*eachByte) + word>>6&eachByte*9) & (15 * eachByte) & p.digits
 			if hexDigits(values, gap)&p.digits|p.fixed != word&p.covered {
 				return done
@@ -153,24 +157,38 @@ func unpackHexRecords(raw, b []byte) error {
 	if r.isBroken || len(r.rest) < 8 || len(r.rest) != len(raw)-records {
 		return errBadHexRecords
 	}
-	from, gap, bit := unsafe.Pointer(&digits[0]), uint64(ten-'9'-1), uint(0)
-	for at := 0; at < records; at += length {
-		record := raw[at:]
+	readHexRecords(raw[:records+8], digits, pieces, length, &hexPairs[ten>>5&1])
+	copy(raw[records:], r.rest)
+	return nil
+}
+
+// hexPairs has the two digits of each byte, in upper case and in lower case.
+var hexPairs = func() (pairs [2][256]uint16) {
+	for b := range uint64(256) {
+		pairs[0][b] = uint16(hexDigits(b&15|b>>4<<8, 'A'-'9'-1))
+		pairs[1][b] = uint16(hexDigits(b&15|b>>4<<8, 'a'-'9'-1))
+	}
+	return pairs
+}()
+
+// readHexRecords fills all but the last eight bytes of raw. Eight bytes follow the digits too.
+func readHexRecords(raw, digits []byte, pieces []hexPiece, length int, pairs *[256]uint16) {
+	from, bit := unsafe.Pointer(&digits[0]), uint(0)
+	for ; len(raw) >= length+8; raw = raw[length:] {
+		record := unsafe.Pointer(&raw[0])
 		for i := range pieces {
 			p := &pieces[i]
 			word := p.fixed
 			if p.bits > 0 {
-				values := uint64(uint32(wordAt(from, bit)))
-				values = (values | values<<16) & 0x0000FFFF0000FFFF
-				values = (values | values<<8) & 0x00FF00FF00FF00FF
-				word |= hexDigits((values|values<<4)&(15*eachByte), gap) & p.digits
+				v := wordAt(from, bit)
+				low := uint64(pairs[byte(v)]) | uint64(pairs[byte(v>>8)])<<16
+				high := uint64(pairs[byte(v>>16)]) | uint64(pairs[byte(v>>24)])<<16
+				word |= (low | high<<32) & p.digits
 				bit += p.bits
 			}
-			le.PutUint64(record[p.at:], word)
+			le.PutUint64((*[8]byte)(unsafe.Add(record, p.at))[:], word)
 		}
 	}
-	copy(raw[records:], r.rest)
-	return nil
 }
 
 // firstTextLength returns the first offset that is not 0, which is the length of the first text that is not empty.

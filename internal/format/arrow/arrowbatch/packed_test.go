@@ -73,13 +73,13 @@ func TestPackedColumnsComeBackAndAreCheckedWithoutUnpacking(t *testing.T) {
 				requireRoundTrip(t, rows)
 				m, err := NewMessage(rows, Packed)
 				require.NoError(t, err)
-				checked, err := m.CheckPacked(rows.Schema(), noColumn)
+				checked, err := m.CheckPacked(rows.Schema(), noColumn, nil)
 				require.NoError(t, err)
 				require.NotNil(t, checked.Outlines[0], "%d %s", count, name)
 				require.Zero(t, checked.Unpacked.NumCols())
 				requireCheckAgreesWithDecoder(t, m, rows.Schema())
 
-				checked, err = m.CheckPacked(rows.Schema(), func(int) bool { return true })
+				checked, err = m.CheckPacked(rows.Schema(), func(int) bool { return true }, nil)
 				require.NoError(t, err)
 				require.True(t, array.RecordApproxEqual(rows, checked.Unpacked, array.WithNaNsEqual(true), array.WithAbsTolerance(0)), name)
 			}
@@ -174,7 +174,7 @@ func compareValues(a arrow.Array, i int, b arrow.Array, j int) int {
 
 // requireCheckAgreesWithDecoder requires that the check accepts just what decodes, and that its outlines bound the decoded values.
 func requireCheckAgreesWithDecoder(t *testing.T, m Message, schema *arrow.Schema) {
-	checked, checkErr := m.CheckPacked(schema, noColumn)
+	checked, checkErr := m.CheckPacked(schema, noColumn, nil)
 	rows, err := m.Decode(schema)
 	require.Equal(t, err == nil, checkErr == nil, "the decoder says %v, and the check %v", err, checkErr)
 	if err != nil {
@@ -380,6 +380,6 @@ func TestAPackedBufferCannotDependOnAnotherColumn(t *testing.T) {
 	packedBitmap := "0100000000000000 03 01 01 01 01  01 00 00 02 00" + hexPadding
 	m := Message{Rows: 1, Codec: Packed, version: metadataV5, nodes: []node{{length: 1}, {length: 1}}}
 	m.buffers = hexBuffers(t, "", hexRaw+"01", packedBitmap, hexRaw+"07")
-	_, err := m.CheckPacked(schema, noColumn)
+	_, err := m.CheckPacked(schema, noColumn, nil)
 	require.ErrorContains(t, err, "not in its place")
 }

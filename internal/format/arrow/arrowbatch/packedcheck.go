@@ -8,6 +8,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/apache/arrow-go/v18/arrow/bitutil"
 	"github.com/apache/arrow-go/v18/arrow/memory"
+
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 )
 
 // Checked is what [Message.CheckPacked] has learned of a message. It may alias that.
@@ -16,6 +18,8 @@ type Checked struct {
 	Unpacked arrow.RecordBatch
 	// Outlines has an element for each column of the schema, which is nil if it was decoded.
 	Outlines []*Outline
+	// Space is from the pool, and has the decoded columns. The caller returns it when it is done with those.
+	Space []byte
 }
 
 // Outline describes the values of a packed column without having them.
@@ -62,8 +66,8 @@ func (o *Outline) Range(from, to int) (first, end int, hasNulls bool) {
 
 // CheckPacked succeeds only if [Message.Decode] would, for all columns or any of them. It decodes just the columns that are not packed,
 // and those that the caller needs. Of the others it reads the headers of the runs, the validity bitmaps and the dictionaries, and adds
-// up the lengths of texts.
-func (m Message) CheckPacked(schema *arrow.Schema, isNeeded func(column int) bool) (_ Checked, err error) {
+// up the lengths of texts. pool may be nil.
+func (m Message) CheckPacked(schema *arrow.Schema, isNeeded func(column int) bool, pool *bufpool.Pool) (_ Checked, err error) {
 	defer recoverCorrupt(&err)
 	if m.Codec != Packed || !m.plain() {
 		return Checked{}, corrupt("not a V5 record batch of packed columns")
@@ -86,6 +90,10 @@ func (m Message) CheckPacked(schema *arrow.Schema, isNeeded func(column int) boo
 		}
 	}
 	if m, err = m.Project(schema, positions); err != nil {
+		return Checked{}, err
+	}
+	c.Space = pool.Get(m.DecompressSpace())
+	if m, _, err = m.Decompress(c.Space); err != nil {
 		return Checked{}, err
 	}
 	c.Unpacked, err = m.Decode(arrow.NewSchema(fields, nil))

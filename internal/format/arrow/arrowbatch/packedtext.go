@@ -3,7 +3,6 @@ package arrowbatch
 import (
 	"bytes"
 	"errors"
-	"math"
 	"math/bits"
 	"slices"
 	"unsafe"
@@ -211,70 +210,126 @@ func compressDictionary(text []byte) ([]byte, error) {
 
 // indexTexts sets p.texts to the distinct texts. It reports false if there are too many, or the offsets are out of order.
 func (p *packer) indexTexts(indices, offsets []int64, text []byte) bool {
-	maxEntries := len(indices) * 2 / 3
+	maxEntries, done := len(indices)*2/3, 0
+	p.texts = p.texts[:0]
+	p.resizeTextTable(2 * dictionarySample)
 	if len(indices) > 2*dictionarySample {
-		if !p.indexFirstTexts(indices[:dictionarySample], offsets, text, dictionarySample) || isTooVaried(len(p.texts), maxEntries) {
+		done = dictionarySample
+		if !p.indexMoreTexts(indices[:done], offsets, text, maxEntries) || isTooVaried(len(p.texts), maxEntries) {
 			return false
 		}
 	}
-	return len(indices) > 0 && p.indexFirstTexts(indices, offsets, text, maxEntries)
+	return len(indices) > 0 && p.indexMoreTexts(indices[done:], offsets[done:], text, maxEntries)
 }
 
-func (p *packer) indexFirstTexts(indices, offsets []int64, text []byte, maxEntries int) bool {
-	table, shift := p.emptyTable(maxEntries)
-	p.texts = slices.Grow(p.texts[:0], maxEntries)
-	entries := p.texts[:maxEntries]
-	count := 0
-	start := offsets[0]
-	for i, end := range offsets[1:][:len(indices)] {
+func (p *packer) indexMoreTexts(indices, offsets []int64, text []byte, maxEntries int) bool {
+	for row := 0; ; row++ {
+		row += findShortTexts(indices[row:], offsets[row:], text, p.table, p.texts)
+		if row == len(indices) {
+			return true
+		}
+		start, end := offsets[row], offsets[row+1]
 		if end < start || end > int64(len(text)) {
 			return false
 		}
-		// The words overlap, or are cut to the length.
-		key := textKey{length: end - start}
-		switch value := text[start:end]; {
-		case len(value) > keyBytes:
-			key.first = xxhash.Sum64(value)
-		case len(value) >= 8:
-			key.first, key.middle, key.last = le.Uint64(value), le.Uint64(value[len(value)/2-4:]), le.Uint64(value[len(value)-8:])
-		case start+8 <= int64(len(text)):
-			key.first = le.Uint64(value[:8]) & (math.MaxUint64 >> 1 >> ((63 - 8*len(value)) & 63))
-		default:
-			var padded [8]byte
-			copy(padded[:], value)
-			key.first = le.Uint64(padded[:])
+		indices[row] = p.findOrAddText(text, start, end)
+		if indices[row] < 0 || len(p.texts) > maxEntries {
+			return false
 		}
-		slot := mixWords(key.first+uint64(key.length), key.last^bits.RotateLeft64(key.middle, 29)) >> (shift & 63)
-		for probes := 0; ; probes++ {
-			index := table[slot]
-			if index == 0 {
-				if count == len(entries) {
-					return false
-				}
-				entries[count] = dictionaryEntry{key: key, start: start}
-				indices[i] = int64(count)
-				count++
-				table[slot] = uint32(count)
-				break
-			}
-			e := &entries[index-1]
-			isEqual := (e.key.first^key.first)|(e.key.middle^key.middle)|(e.key.last^key.last)|uint64(e.key.length^key.length) == 0
-			if isEqual && (key.length <= keyBytes || bytes.Equal(text[start:end], text[e.start:][:key.length])) {
-				indices[i] = int64(index - 1)
-				break
-			}
-			if probes == maxProbes {
-				return false
-			}
-			slot = (slot + 1) & uint64(len(table)-1)
-		}
-		start = end
 	}
-	p.texts = entries[:count]
-	return true
 }
 
-func mixWords(a, b uint64) uint64 {
-	high, low := bits.Mul64(a^0xA0761D6478BD642F, b^0xE7037ED1A0B428DB)
-	return (high ^ low) * goldenHash
+// findShortTexts is the usual case of [packer.findOrAddText], in a loop without calls. It returns how many texts it has found.
+func findShortTexts(indices, offsets []int64, text []byte, table []uint32, entries []dictionaryEntry) int {
+	base, lastStart := unsafe.Pointer(unsafe.SliceData(text)), int64(len(text)-keyBytes)
+	offsets = offsets[:len(indices)+1]
+	for i := range indices {
+		start := offsets[i]
+		length := offsets[i+1] - start
+		if start < 0 || start > lastStart || uint64(length) > keyBytes {
+			return i
+		}
+		key := shortKey((*[keyBytes]byte)(unsafe.Add(base, start)), length)
+		for slot := key.hash(); ; slot++ {
+			index := int(table[slot&uint64(len(table)-1)]) - 1
+			if index < 0 {
+				return i
+			}
+			if entries[index].key.differences(key) == 0 {
+				indices[i] = int64(index)
+				break
+			}
+		}
+	}
+	return len(indices)
+}
+
+// findOrAddText returns the index of a text, or -1 if too many others collide with it.
+func (p *packer) findOrAddText(text []byte, start, end int64) int64 {
+	value := text[start:end]
+	key := textKey{length: end - start}
+	if len(value) > keyBytes {
+		key.first = xxhash.Sum64(value)
+	} else {
+		var padded [keyBytes]byte
+		copy(padded[:], value)
+		key = shortKey(&padded, key.length)
+	}
+	first := key.hash()
+	for probe := range uint64(maxProbes) {
+		slot := &p.table[(first+probe)&uint64(len(p.table)-1)]
+		if *slot == 0 {
+			p.texts = append(p.texts, dictionaryEntry{key: key, start: start})
+			*slot = uint32(len(p.texts))
+			if len(p.texts) > len(p.table)/slotsPerText {
+				p.resizeTextTable(len(p.table))
+			}
+			return int64(len(p.texts) - 1)
+		}
+		e := &p.texts[*slot-1]
+		if e.key == key && (len(value) <= keyBytes || bytes.Equal(value, text[e.start:][:len(value)])) {
+			return int64(*slot - 1)
+		}
+	}
+	return -1
+}
+
+// slotsPerText keeps collisions rare, since each is a mispredicted branch.
+const slotsPerText = 4
+
+// resizeTextTable gives the table four times so many slots.
+func (p *packer) resizeTextTable(size int) {
+	table, _ := p.emptyTable(size)
+	for i := range p.texts {
+		slot := p.texts[i].key.hash()
+		for table[slot&uint64(len(table)-1)] != 0 {
+			slot++
+		}
+		table[slot&uint64(len(table)-1)] = uint32(i + 1)
+	}
+}
+
+// keyMasks has the masks that cut the words of a key to each length.
+var keyMasks = func() (masks [32][4]uint64) {
+	for length := range keyBytes + 1 {
+		for at := range length {
+			masks[length][at/8] |= 0xFF << (at % 8 * 8)
+		}
+	}
+	return masks
+}()
+
+func shortKey(b *[keyBytes]byte, length int64) textKey {
+	masks := &keyMasks[length&31]
+	return textKey{le.Uint64(b[:]) & masks[0], le.Uint64(b[8:]) & masks[1], le.Uint64(b[16:]) & masks[2], length}
+}
+
+// differences is 0 for equal keys. It has no branch.
+func (k textKey) differences(other textKey) uint64 {
+	return (k.first ^ other.first) | (k.middle ^ other.middle) | (k.last ^ other.last) | uint64(k.length^other.length)
+}
+
+func (k textKey) hash() uint64 {
+	high, low := bits.Mul64(k.first^0xA0761D6478BD642F, k.middle^(k.last+uint64(k.length))*goldenHash^0xE7037ED1A0B428DB)
+	return (high ^ low) * goldenHash >> 32
 }

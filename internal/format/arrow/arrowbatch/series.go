@@ -139,6 +139,10 @@ func (r *run) unpack(values []int64) {
 		unpackCodes(values, r.codes, uint(r.width), r.low, span)
 		return
 	}
+	if r.width == 0 {
+		addEqualSteps(values, r.start-r.low, r.step, r.low, span)
+		return
+	}
 	unpackCodes(values, r.codes, uint(r.width), r.step, math.MaxUint64)
 	addSteps(values, r.start-r.low, r.low, span)
 }
@@ -146,6 +150,14 @@ func (r *run) unpack(values []int64) {
 //go:noinline
 func addSteps(values []int64, sum, low int64, span uint64) {
 	for i, step := range values {
+		sum += step
+		values[i] = low + int64(min(uint64(sum), span))
+	}
+}
+
+//go:noinline
+func addEqualSteps(values []int64, sum, step, low int64, span uint64) {
+	for i := range values {
 		sum += step
 		values[i] = low + int64(min(uint64(sum), span))
 	}
@@ -237,10 +249,13 @@ func boundsOf(values []int64) (low, high int64) {
 //go:noinline
 func stepBoundsOf(values []int64) (low, high int64) {
 	low, high = math.MaxInt64, math.MinInt64
-	previous := values[0]
-	for _, v := range values[1:] {
-		low, high = min(low, v-previous), max(high, v-previous)
-		previous = v
+	for ; len(values) > 4; values = values[4:] {
+		a, b, c, d := values[1]-values[0], values[2]-values[1], values[3]-values[2], values[4]-values[3]
+		low, high = min(low, a, b, c, d), max(high, a, b, c, d)
+	}
+	for i := 1; i < len(values); i++ {
+		step := values[i] - values[i-1]
+		low, high = min(low, step), max(high, step)
 	}
 	return low, high
 }

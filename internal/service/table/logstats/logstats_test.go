@@ -299,7 +299,7 @@ func TestOutlinesOfPackedColumnsSkipZonesAndMissNoRow(t *testing.T) {
 		}
 		m, err := arrowbatch.NewMessage(arrowtest.Rows(t, schema, text.String()), arrowbatch.Packed)
 		require.NoError(t, err)
-		checked, err := m.CheckPacked(schema, func(int) bool { return false })
+		checked, err := m.CheckPacked(schema, func(int) bool { return false }, nil)
 		require.NoError(t, err)
 		require.Equal(t, []string{"unique"}, arrowcast.Names(checked.Unpacked.Schema()))
 		b, err := arrowbatch.Assemble(arrowbatch.Header{WriterID: -1, Sequence: -1}, m, nil)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
@@ -15,11 +16,11 @@ import (
 )
 
 // WritePacked is [Writer.Write] for a message with the codec [arrowbatch.Packed] that nobody has validated. It stores that as it is,
-// and unpacks only the columns whose values it must check.
+// and unpacks only the columns whose values it must check, into memory from a pool that may be nil.
 //
 // It takes only a plain append to one bucket of a log, and no batch that is to be refused. If it reports false, nothing was
 // stored: the caller must then decode the message and call Write, which has the other cases and the errors.
-func (w *Writer) WritePacked(ctx context.Context, m arrowbatch.Message, info flightrpc.PutBatch) (isTaken bool, _ error) {
+func (w *Writer) WritePacked(ctx context.Context, m arrowbatch.Message, info flightrpc.PutBatch, pool *bufpool.Pool) (isTaken bool, _ error) {
 	if !w.mayStoreAsSent(m, info) {
 		return false, nil
 	}
@@ -29,7 +30,8 @@ func (w *Writer) WritePacked(ctx context.Context, m arrowbatch.Message, info fli
 	if err := w.followSchema(); err != nil {
 		return true, err
 	}
-	checked, isValid := w.checkPacked(m)
+	checked, isValid := w.checkPacked(m, pool)
+	defer pool.Put(checked.Space)
 	if !isValid || w.checkForwarder(info) != nil {
 		return false, nil
 	}
@@ -57,7 +59,7 @@ func (w *Writer) mayStoreAsSent(m arrowbatch.Message, info flightrpc.PutBatch) b
 }
 
 // checkPacked makes the checks of [Writer.appendBatch] on the rows.
-func (w *Writer) checkPacked(m arrowbatch.Message) (_ arrowbatch.Checked, isValid bool) {
+func (w *Writer) checkPacked(m arrowbatch.Message, pool *bufpool.Pool) (_ arrowbatch.Checked, isValid bool) {
 	schema, converter := w.binding.columns.Schema, w.binding.converter
 	table, err := w.writes.catalog.ByID(w.table.ID) // the lake may be newer than the writer
 	if err != nil || w.binding.toNewest != nil || !converter.KeepsColumns(w.binding.input) {
@@ -71,7 +73,7 @@ func (w *Writer) checkPacked(m arrowbatch.Message) (_ arrowbatch.Checked, isVali
 	checked, err := m.CheckPacked(schema, func(i int) bool {
 		f := schema.Field(i)
 		return slices.Contains(keys, f.Name) || converter.ChecksTexts(i) || (hasLake && w.writes.lake.LimitsValues(f.Type))
-	})
+	}, pool)
 	if err != nil {
 		return checked, false
 	}

@@ -122,7 +122,7 @@ func (r *rig) writePacked(rows []string) bool {
 	command := flightrpc.Put{Op: flightrpc.OpAppend, Bucket: new(r.firstBucket()), SchemaID: new(int16(0))}
 	w, err := r.Writes.OpenWriter(r.ctx, command, dayAndN, WriterOptions{})
 	require.NoError(r.t, err)
-	isTaken, err := w.WritePacked(r.ctx, m, flightrpc.PutBatch{})
+	isTaken, err := w.WritePacked(r.ctx, m, flightrpc.PutBatch{}, nil)
 	require.NoError(r.t, err)
 	require.NoError(r.t, w.Close())
 	return isTaken
