@@ -21,6 +21,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/cli/sampledata"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -250,7 +251,10 @@ func TestTable_PackedColumnsGoOnlyToAReaderThatAcceptsThem(t *testing.T) {
 
 func TestTable_PackedColumnsThatDoNotFitTheirTableAreRefusedAndStoreNothing(t *testing.T) {
 	f := startTables(t)
-	table := f.create("n int64 not null, s string, code varchar(4)", protocol.Options{})
+	fields := columnsOf("n int64 not null, s string, code string").Fields()
+	fields[2] = arrowcast.WithDeclared(fields[2], arrowcast.Declared{Type: "varchar(4)"})
+	table, err := f.CreateTable(f.ctx, "t", arrow.NewSchema(fields, nil), protocol.Options{})
+	require.NoError(t, err)
 	to := commandDescriptor(fmt.Sprintf(`{"op":"append","schema_id":0,"bucket":{"table":%d,"bucket":0}}`, table.ID))
 	put := func(lastRow, from, into string) error {
 		rows := f.rows("n int64, s string, code string", strings.Repeat(`[1,"text","code"] `, 100)+lastRow)
