@@ -57,7 +57,7 @@ const captures = `
 echo reader-secret >password
 tidemark capture create following --from "$source" --source-password-file password --tables $followed --buckets 2 --lake --wait
 tidemark capture create copying --from "$source" --source-password-file password --tables stock --copy-rate 10
-await '^5,' tidemark read copying.stock --format csv
+await '^5,' tidemark read copying.stock --format csv ${stale_reads-}
 `
 
 // sourceChanges has rows before and behind the position of the first copy. Of equal rows in visits, it deletes one and adds one.
@@ -93,6 +93,9 @@ func testCaptures(t *testing.T, u *upgrade) {
 		followed := "followed=orders,prices"
 		if hasKeyless {
 			followed += ",visits"
+		}
+		if u.released.isAtLeast("0.11.0") {
+			followed += " stale_reads=--stale-reads"
 		}
 		u.released.start(t, s)
 		u.released.script(t, s, "postgres://reader@"+addr+"/postgres", followed+captures)

@@ -165,9 +165,10 @@ func journaledTails(t *testing.T, dir string) map[string]int64 {
 	return tails
 }
 
+// Later releases have no public package for streams, and are covered by their tablets.
 func TestReleasedBucketOpensWhole(t *testing.T) {
 	reader := current.build(t, "streams")
-	scenario{name: "streams", first: "0.1.0", variants: []variant{killed}}.run(t, func(t *testing.T, u *upgrade) {
+	scenario{name: "streams", first: "0.1.0", last: "0.10.0", variants: []variant{killed}}.run(t, func(t *testing.T, u *upgrade) {
 		records := func(program, verb string) (found []string) {
 			for line := range strings.Lines(current.run(t, program, u.dir)) {
 				if record, ok := strings.CutPrefix(line, verb); ok {

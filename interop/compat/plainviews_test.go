@@ -56,6 +56,9 @@ func TestReleasedPlainViewsKeepTheirMeaningAndViewsGoOnFromPagedOffsets(t *testi
 				require.NoError(t, conn.Exec(deadline(t), text).Close(), text)
 			}
 			require.NoError(t, conn.Close(deadline(t)))
+			if u.released.isAtLeast("0.11.0") {
+				u.released.script(t, s, "", "tidemark view alter shop.totals --keep-expired")
+			}
 			// After the trim, totals is right only if it goes on from its offsets. The union is recomputed, and loses those rows.
 			u.released.script(t, s, "", readsOfPlainViews+"tidemark table trim shop.sales --before end --execute")
 			require.Equal(t, before, u.released.script(t, s, "", readsOfPlainViews))

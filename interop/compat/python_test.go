@@ -38,7 +38,9 @@ func testPythonPackage(t *testing.T, released version) {
 	t.Cleanup(restarts.Close)
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join(released.tree, "python", "tests"))))
-	correctExpectations(t, dir)
+	if !released.isAtLeast("0.11.0") {
+		correctExpectations(t, dir)
+	}
 	tests := exec.CommandContext(t.Context(), sqlPython(t), append([]string{"-m", "unittest"}, modulesWithServer(t, dir)...)...)
 	tests.Dir = dir
 	tests.Env = append(clientEnvironment(s), "RESTART_URL="+restarts.URL, "PYTHONPATH="+filepath.Join(released.tree, "python", "src"),

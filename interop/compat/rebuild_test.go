@@ -52,17 +52,22 @@ for table in users__old_1 persons__old_3; do await 'does not exist' refusal $tab
 func TestReleasedOldTablesStayReadableUntilTheyAreDropped(t *testing.T) {
 	scenario{name: "old-tables", first: "0.5.0", variants: []variant{killed}}.run(t, func(t *testing.T, u *upgrade) {
 		s := u.newServer()
+		reads, oldValue := rebuiltReads, `"ssn":333`
+		if u.released.isAtLeast("0.11.0") { // it records which columns a rebuild has dropped, and those are never read again
+			reads = strings.Replace(reads, " users__old_1", "", 1) + "tidemark read users__old_1 --columns id,cust --format jsonl | sort"
+			oldValue = `"cust":"Cy"`
+		}
 		u.inRelease(func() {
 			u.released.start(t, s)
 			u.released.script(t, s, "", finishedRebuilds)
-			u.note("reads", u.released.script(t, s, "", rebuiltReads))
+			u.note("reads", u.released.script(t, s, "", reads))
 			u.stop(s)
 		})
-		require.Contains(t, u.noted("reads"), `"ssn":333`)
+		require.Contains(t, u.noted("reads"), oldValue)
 
 		current.start(t, s)
 		current.script(t, s, "", "if tidemark read users__old_1; then exit 1; fi; tidemark table alter users --add 'ssn int64'")
-		require.Equal(t, u.noted("reads"), strings.ReplaceAll(u.client.script(t, s, "", rebuiltReads), `,"ssn":null`, ""))
+		require.Equal(t, u.noted("reads"), strings.ReplaceAll(u.client.script(t, s, "", reads), `,"ssn":null`, ""))
 		current.script(t, s, "", "tidemark table alter users --drop ssn")
 		require.Equal(t, "1,Ana 2,Bo 4,Di id,customer\n", current.script(t, s, "", rebuiltContinuations))
 		u.stopAndCheck(s)

@@ -61,12 +61,13 @@ func (v version) listing(t *testing.T, name string, list func() []byte) []byte {
 	return v.recording(t, name)
 }
 
-// archive returns a directory as a tar file, without sockets, owners and times.
+// archive returns a directory as a tar file, without sockets, owners and times. It also leaves out the random bytes with which a
+// store reserves disk space.
 func archive(t *testing.T, dir string) []byte {
 	var all bytes.Buffer
 	out, files := tar.NewWriter(&all), os.DirFS(dir)
 	require.NoError(t, fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.Type() == fs.ModeSocket {
+		if err != nil || entry.Type() == fs.ModeSocket || entry.Name() == ".reserve" {
 			return err
 		}
 		if entry.IsDir() {

@@ -167,7 +167,11 @@ func (u *upgrade) createViews(s *server.Server, postgresAddr string) {
 	for _, v := range u.views() {
 		var err error
 		if v.timeZone == "" {
-			_, err = client.CreateView(deadline(t), protocol.ViewSpec{Name: v.name, Query: v.query, IntervalMs: 10})
+			spec := protocol.ViewSpec{Name: v.name, Query: v.query, IntervalMs: 10}
+			if v.outlives && u.released.isAtLeast("0.11.0") {
+				spec.KeepExpired = new(true)
+			}
+			_, err = client.CreateView(deadline(t), spec)
 		} else {
 			err = conn.Exec(deadline(t), fmt.Sprintf("set time zone '%s'; create materialized view %s as %s", v.timeZone, v.name, v.query)).Close()
 		}

@@ -3,7 +3,6 @@ package view
 import (
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -59,12 +58,12 @@ func TestARoundEndsBetweenStatements(t *testing.T) {
 			sources, _, err = ob.observeWholeSources(ctx, d, nil)
 			observedErr <- err
 		}()
-		time.Sleep(time.Second)
+		synctest.Wait()
 		write("[2,2]")
 		beginStatement("2") // the observer does not wait for this one, but must notice it
 		write("[2,3]")
 		endStatement("1")
-		time.Sleep(time.Second)
+		synctest.Wait()
 		write("[3,4]")
 		endStatement("2")
 
