@@ -71,6 +71,13 @@ func (t Tail) AppendTo(dst []byte) ([]byte, error) {
 	return dst, nil
 }
 
+// WriteBack asks the system to begin writing the bytes to the device, so that a later sync has less to do. It
+// guarantees nothing, and does nothing if the file system does not support it. If the device fails it, every later sync of
+// the file fails too: the system may have reported to this call what no sync reports again.
+func (t Tail) WriteBack() error {
+	return t.segment.unlessGone(t.segment.file.WriteBack(t.Position, t.Size))
+}
+
 // syncedSize is how many bytes of the file survive a power cut.
 func (s *segment) syncedSize() int64 { return max(s.openedAt, s.synced.Load()) }
 
