@@ -54,7 +54,8 @@ func TestReleasedOldTablesStayReadableUntilTheyAreDropped(t *testing.T) {
 		s := u.newServer()
 		reads, oldValue := rebuiltReads, `"ssn":333`
 		if u.released.isAtLeast("0.11.0") { // it records which columns a rebuild has dropped, and those are never read again
-			reads = strings.Replace(reads, " users__old_1", "", 1) + "tidemark read users__old_1 --columns id,cust --format jsonl | sort"
+			reads = strings.NewReplacer(" users__old_1", "", `*')" --format`, `*')" --columns id --format`).Replace(reads)
+			reads += "tidemark read users__old_1 --columns id,cust --format jsonl | sort"
 			oldValue = `"cust":"Cy"`
 		}
 		u.inRelease(func() {
