@@ -1,6 +1,10 @@
 package kafkalog
 
-import "path"
+import (
+	"path"
+
+	"github.com/tidemark-io/tidemark/vfs"
+)
 
 // LinkSegments makes a hard link to each file of records in dir, which must exist on the log's file system. It first aborts a
 // compaction, or waits for one that is renaming those files. It syncs neither the files nor dir. Later appends and truncations
@@ -17,7 +21,7 @@ func (l *Log) LinkSegments(dir string) error {
 	if err := l.mu.tail.queue.Drain(); err != nil {
 		return err
 	}
-	entries, err := l.env.fs.List(l.dir)
+	entries, err := vfs.Entries(l.env.fs, l.dir)
 	if err != nil {
 		return &IOError{Op: "list", Path: l.dir, Err: err}
 	}

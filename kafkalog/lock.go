@@ -12,6 +12,7 @@ import (
 )
 
 // A log holds the lock of logLockFile in its directory. The logs in an [EnvOptions].DataDir share that of dataDirLockFile instead.
+// One behind a symbolic link holds its own, because the path of its target does not lead to the data directory.
 // Each kind of owner takes its own lock first, and then tests the other kind's, so two never both succeed.
 //
 // The files are empty and are never removed: another process may have opened one already, and would lock a file without a name.
@@ -42,8 +43,16 @@ func (k *dirLocks) inDataDir(dir string) bool {
 // lock makes the Env the only owner of a log's directory, until unlock.
 func (k *dirLocks) lock(dir string) error {
 	dir = path.Clean(dir)
-	if err := k.take(dir); err != nil {
+	target, err := vfs.LinkTarget(k.fs, dir)
+	if err != nil {
 		return lockError(dir, err)
+	}
+	isLinked := target != "" && k.inDataDir(dir)
+	if err := k.take(dir, isLinked); err != nil {
+		return lockError(dir, err)
+	}
+	if isLinked {
+		return nil
 	}
 	other := path.Join(dir, "..", dataDirLockFile)
 	if k.inDataDir(dir) {
@@ -55,7 +64,7 @@ func (k *dirLocks) lock(dir string) error {
 	return nil
 }
 
-func (k *dirLocks) take(dir string) (err error) {
+func (k *dirLocks) take(dir string, isLinked bool) (err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if _, open := k.held[dir]; open {
@@ -63,7 +72,7 @@ func (k *dirLocks) take(dir string) (err error) {
 	}
 	var own io.Closer
 	switch {
-	case !k.inDataDir(dir):
+	case isLinked, !k.inDataDir(dir):
 		own, err = k.fs.Lock(path.Join(dir, logLockFile))
 	case k.shared == nil:
 		k.shared, err = k.fs.Lock(path.Join(k.dataDir, dataDirLockFile))

@@ -62,7 +62,7 @@ func (ld *loader) clean() ([]string, error) {
 }
 
 func (ld *loader) list() ([]string, error) {
-	entries, err := ld.env.fs.List(ld.dir)
+	entries, err := vfs.Entries(ld.env.fs, ld.dir)
 	if err != nil {
 		return nil, &IOError{Op: "list", Path: ld.dir, Err: err}
 	}

@@ -15,6 +15,11 @@ func IsNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || isWindowsNoSpace(err)
 }
 
+// IsLinkRefused reports whether an error of [FS.Link] says that the file system has no hard links, or that the names are on two.
+func IsLinkRefused(err error) bool {
+	return errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EXDEV) || errors.Is(err, errors.ErrUnsupported)
+}
+
 // isWindowsNoSpace knows Windows' own numbers, which mean other things elsewhere: ERROR_HANDLE_DISK_FULL and
 // ERROR_DISK_FULL.
 func isWindowsNoSpace(err error) bool {

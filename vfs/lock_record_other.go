@@ -2,8 +2,8 @@
 
 package vfs
 
-// lockRecord does nothing: these systems keep flocks and record locks in one list, so the flock already excludes a JVM, and would
+// addRecordLock does nothing: these systems keep flocks and record locks in one list, so the flock already excludes a JVM, and would
 // refuse a record lock of our own.
-func lockRecord(int) error { return nil }
+func addRecordLock(int) error { return nil }
 
 func unlockRecord(int) error { return nil }

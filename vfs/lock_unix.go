@@ -29,18 +29,23 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	l := &osFile{f: f, raw: raw}
 	err = l.control("flock", func(fd int) error { return syscall.Flock(fd, syscall.LOCK_EX|syscall.LOCK_NB) })
 	if err == nil {
-		err = l.control("fcntl", lockRecord)
+		err = l.control("fcntl", addRecordLock)
 	}
 	if err == nil {
 		return heldLock{file: l}, nil
 	}
 	heldLock{file: l}.Close()
-	switch err.(*fs.PathError).Err {
-	case syscall.EWOULDBLOCK, syscall.EACCES:
+	switch cause := err.(*fs.PathError).Err; {
+	case isRefusal(cause):
 		return nil, &fs.PathError{Op: "lock", Path: name, Err: lockedError(name)}
+	case cause == syscall.ENOLCK, errors.Is(cause, errors.ErrUnsupported):
+		return nil, fmt.Errorf("the file system grants no locks, which keep a second process out of a directory: %w", err)
 	}
 	return nil, err
 }
+
+// isRefusal reports whether a lock call answered that another lock is in the way.
+func isRefusal(err error) bool { return err == syscall.EWOULDBLOCK || err == syscall.EACCES }
 
 type heldLock struct{ file *osFile }
 

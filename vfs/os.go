@@ -1,8 +1,10 @@
 package vfs
 
 import (
+	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 	"time"
 )
@@ -16,6 +18,7 @@ const (
 // OS returns the real file system. Names are passed to the operating system as they are, so a relative one counts from
 // the working directory. New files and directories are readable by the group and by nobody else.
 //
+// It is a [LinkResolver].
 // Every descriptor is close-on-exec, interrupted calls are tried again, and short writes are continued. On Linux a file
 // is also a [Preallocator], [VectorWriter], [SocketSender], [WriteBacker] and [PageCacher], and the file system is a
 // [SpaceReporter] and a [VolumeOpener]; elsewhere it is not, and callers that ask by type assertion take their portable way.
@@ -63,6 +66,17 @@ func (osFS) MkdirAll(name string) error           { return os.MkdirAll(name, dir
 
 func (osFS) List(name string) ([]fs.DirEntry, error) { return os.ReadDir(name) }
 func (osFS) Stat(name string) (fs.FileInfo, error)   { return os.Stat(name) }
+
+func (osFS) ResolveLink(name string) (string, error) {
+	info, err := os.Lstat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return "", nil
+	case err != nil || info.Mode()&fs.ModeSymlink == 0:
+		return "", err
+	}
+	return filepath.EvalSymlinks(name)
+}
 
 // Chtimes leaves the access time as it is.
 func (osFS) Chtimes(name string, mtime time.Time) error {

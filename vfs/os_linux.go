@@ -210,6 +210,9 @@ func (osFS) Space(name string) (free, total int64, err error) {
 	if err := retryInterrupted(func() error { return unix.Statfs(name, &st) }); err != nil {
 		return 0, 0, &fs.PathError{Op: "statfs", Path: name, Err: err}
 	}
+	if st.Blocks == 0 { // as ramfs, a tmpfs without a limit and many FUSE programs answer
+		return 0, 0, fmt.Errorf("the file system of %s tells no size: %w", name, errors.ErrUnsupported)
+	}
 	return int64(st.Bavail) * st.Frsize, int64(st.Blocks) * st.Frsize, nil
 }
 

@@ -132,7 +132,7 @@ type PageCacher interface {
 }
 
 // SpaceReporter is an [FS] that knows how many bytes are free, and how many there are in all, on the file system that
-// holds the named path.
+// holds the named path. The error matches [errors.ErrUnsupported] if that file system tells no size.
 type SpaceReporter interface {
 	Space(name string) (free, total int64, err error)
 }

@@ -133,7 +133,7 @@ func (s *Store) Place(from, topic string, index int32, id logdir.UUID) error {
 	case !there:
 		return d.FS.SyncDir(d.Path)
 	case errors.As(err, &wrong), err == nil && !missing:
-		if _, err := d.Root.Retire(logdir.DirName{Partition: logdir.Partition{Topic: topic, Index: index}}, logdir.Stray); err != nil {
+		if _, err := d.SetOccupantAside(logdir.Partition{Topic: topic, Index: index}); err != nil {
 			return err
 		}
 	case err != nil:

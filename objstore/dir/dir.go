@@ -63,16 +63,18 @@ const (
 	putsDir    = ".puts"
 	lockSuffix = ".lock"
 	markerName = ".durable"
+	maxSlots   = 128
 )
 
-// Store is a directory: an [objstore.Store]. Any number of Stores, in any number of processes of one machine, may share
+// Store is a directory: an [objstore.Store]. Up to 128 Stores, in any processes of one machine, may share
 // the directory.
 type Store struct {
-	fs   vfs.FS
-	root string
-	slot string // the directory of unfinished objects
-	lock io.Closer
-	next atomic.Uint64 // names the next unfinished object or pin
+	fs    vfs.FS
+	names namer
+	root  string
+	slot  string // the directory of unfinished objects
+	lock  io.Closer
+	next  atomic.Uint64 // names the next unfinished object or pin
 
 	isReadOnly bool        // it has no slot
 	lacksPuts  bool        // it was opened read-only, and putsDir was missing then, as in a copy of a bucket
@@ -105,13 +107,14 @@ func Open(fsys vfs.FS, root string) (*Store, error) {
 	if err := s.sweepSlots(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open object store %s: %w", s, err), s.lock.Close())
 	}
+	s.names = s.chooseNamer()
 	return s, nil
 }
 
 // takeSlot locks the first slot that is free and empties it. Lock files are never removed, so that two processes cannot
 // hold locks on two files of one name.
 func (s *Store) takeSlot() error {
-	for n := 0; ; n++ {
+	for n := range maxSlots {
 		slot := path.Join(s.root, putsDir, strconv.Itoa(n))
 		lock, err := s.fs.Lock(slot + lockSuffix)
 		if errors.Is(err, vfs.ErrLocked) {
@@ -132,6 +135,8 @@ func (s *Store) takeSlot() error {
 		s.pinPrefix = fmt.Sprintf(".pin-%d-%s-", n, s.incarnation)
 		return nil
 	}
+	return fmt.Errorf("all %d lock files in %s are locked: so many processes have the store open, or its file system refuses locks",
+		maxSlots, putsDir)
 }
 
 // sweepSlots empties the slots whose process is gone. A process that opens the store meanwhile takes another slot.

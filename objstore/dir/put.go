@@ -45,9 +45,9 @@ func (s *Store) put(ctx context.Context, op objstore.Op, key string, data []byte
 }
 
 func (s *Store) putFile(ctx context.Context, op objstore.Op, key string, data []byte) error {
-	name := s.fs.Rename
+	name := namer.Rename
 	if op == objstore.OpPutIfAbsent {
-		name = s.fs.Link
+		name = namer.Link
 		// Before anything is written; the link decides for those that come at the same time.
 		if _, err := s.stat(key); err == nil {
 			return s.fail(op, key, s.taken(s.file(key), path.Dir(s.file(key)), fs.ErrExist))
@@ -148,11 +148,11 @@ func (t *temp) discard() error {
 const maxRaces = 100
 
 // publish gives the file its key's name and makes that durable. ErrExist says that the name is taken, durably.
-func (s *Store) publish(tmp, key string, name func(from, to string) error) error {
+func (s *Store) publish(tmp, key string, name func(n namer, from, to string) error) error {
 	target := s.file(key)
 	dir := path.Dir(target)
 	for range maxRaces {
-		err := name(tmp, target)
+		err := name(s.names, tmp, target)
 		switch {
 		case err == nil:
 			return s.makeDurable(dir)
@@ -288,7 +288,7 @@ func (u *upload) Finish() error {
 		_, err = u.store.admit(u.ctx, objstore.OpFinish, u.key, nil)
 	}
 	if err == nil {
-		err = u.store.publish(t.name, u.key, u.store.fs.Link)
+		err = u.store.publish(t.name, u.key, namer.Link)
 	}
 	t.discard() // the object is the other name of the file
 	if err != nil {

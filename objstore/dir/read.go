@@ -184,6 +184,7 @@ func (l *lister) walk(top string) error {
 	if err != nil {
 		return err
 	}
+	l.followLinks(top, entries)
 	// A directory comes where its keys do: "a.b" before "a/b".
 	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(keyPart(a), keyPart(b)) })
 	for _, e := range entries {
@@ -200,6 +201,18 @@ func (s *Store) entries(ctx context.Context, folder string) ([]fs.DirEntry, erro
 		return j.list(ctx)
 	}
 	return s.fs.List(s.file(folder))
+}
+
+// followLinks replaces symbolic links by what they lead to, so that whatever can be read is also listed.
+func (l *lister) followLinks(top string, entries []fs.DirEntry) {
+	for i, e := range entries {
+		if e.Type()&fs.ModeSymlink == 0 {
+			continue
+		}
+		if info, err := l.store.fs.Stat(l.store.file(top + e.Name())); err == nil {
+			entries[i] = fs.FileInfoToDirEntry(info)
+		}
+	}
 }
 
 // keyPart is the part of a key that an entry stands for.

@@ -233,6 +233,9 @@ func (f *FS) Space(name string) (free, total int64, err error) {
 	return free, total, err
 }
 
+// ResolveLink implements [vfs.LinkResolver]. It is not counted, and cannot be made to fail.
+func (f *FS) ResolveLink(name string) (string, error) { return vfs.LinkTarget(f.base, name) }
+
 type lock struct {
 	fs   *FS
 	name string

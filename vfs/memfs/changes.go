@@ -26,13 +26,13 @@ type slot struct {
 func (f *FS) record(c *change) {
 	now := f.now()
 	for i, s := range c.slots {
-		if before := s.dir.latest[s.name]; before != nil && !before.durable {
+		if before := s.dir.latest[f.identity(s.name)]; before != nil && !before.durable {
 			c.needs = append(c.needs, before)
 		}
 		if i == 0 || s.dir != c.slots[0].dir {
 			s.dir.pending = append(s.dir.pending, c)
 		}
-		s.dir.latest[s.name] = c
+		s.dir.latest[f.identity(s.name)] = c
 		s.dir.mtime = now
 		if s.node == nil {
 			delete(s.dir.entries, s.name)

@@ -41,7 +41,8 @@ func (f *FS) Crash(o CrashOptions) *FS {
 		files:        map[*file]*file{},
 	}
 	c.chooseNames(f.mu.pending)
-	after := &FS{now: f.now}
+	after := &FS{now: f.now, ignoresCase: f.ignoresCase}
+	after.mu.hasLinks = f.mu.hasLinks
 	after.mu.root = c.copyDir(f.mu.root, nil)
 	return after
 }
@@ -96,6 +97,8 @@ func (c *crash) copyDir(d, parent *dir) *dir {
 			n = c.copyDir(before, after)
 		case *file:
 			n = c.copyFile(before)
+		case *symlink:
+			n = before
 		}
 		after.entries[name], after.durable[name] = n, n
 	}

@@ -18,16 +18,20 @@ import (
 var ErrKilled = errors.New("file system was killed")
 
 // FS is a file system in memory: a [vfs.FS] whose root directory exists. Relative names count from the root. Its files
-// are also [vfs.VectorWriter]s and [vfs.Preallocator]s, and it is a [vfs.VolumeOpener], [vfs.SyncedOpener] and [vfs.Reserver].
+// are also [vfs.VectorWriter]s and [vfs.Preallocator]s, and it is a [vfs.LinkResolver], [vfs.VolumeOpener], [vfs.SyncedOpener] and [vfs.Reserver].
 type FS struct {
 	now  func() time.Time
 	lost atomic.Int64 // calls of DropUnsynced
+
+	ignoresCase bool
 
 	// mu guards the tree. File operations hold it for reading, so that a crash sees one moment of all files.
 	mu struct {
 		sync.RWMutex
 		killed bool
 		root   *dir
+		// hasLinks says that a symbolic link was ever made.
+		hasLinks bool
 		// pending are the changes of names that are not durable, in the order in which they were made.
 		pending []*change
 		settled int // how many of pending have become durable since they were last swept
@@ -120,11 +124,13 @@ func (f *FS) openNode(name string, mode vfs.Mode) (*file, error) {
 	if mode < vfs.ReadOnly || mode > vfs.CreateTruncate {
 		return nil, fs.ErrInvalid
 	}
-	at, err := f.place(name)
+	at, err := f.locate(name, mode != vfs.CreateNew)
 	if err != nil {
 		return nil, err
 	}
 	switch n := at.node().(type) {
+	case *symlink:
+		return nil, fs.ErrExist
 	case *file:
 		if mode == vfs.CreateNew {
 			return nil, fs.ErrExist
@@ -230,8 +236,15 @@ func (f *FS) Link(oldname, newname string) error {
 // MkdirAll implements [vfs.FS].
 func (f *FS) MkdirAll(name string) error {
 	return f.locked("mkdir", name, func() error {
+		if _, err := f.lookup(name); err != nil && f.isLink(name) {
+			return fs.ErrExist
+		}
+		parts, err := f.resolve(name, true)
+		if err != nil {
+			return err
+		}
 		at := f.mu.root
-		for _, part := range split(name) {
+		for _, part := range parts {
 			switch n := at.entries[part].(type) {
 			case *dir:
 				at = n

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// node is a *file or a *dir. Its methods are called with the tree locked, at least for reading.
+// node is a *file, a *dir or a *symlink. Its methods are called with the tree locked, at least for reading.
 type node interface {
 	info(name string) fs.FileInfo
 	touch(mtime time.Time)
@@ -74,8 +74,14 @@ type place struct {
 func (p place) node() node { return p.dir.entries[p.name] }
 
 // place finds the directory of a name. The root has no place.
-func (f *FS) place(name string) (place, error) {
-	parts := split(name)
+func (f *FS) place(name string) (place, error) { return f.locate(name, false) }
+
+// locate is place, of what the name leads to if it is a symbolic link and follow is set.
+func (f *FS) locate(name string, follow bool) (place, error) {
+	parts, err := f.resolve(name, follow)
+	if err != nil {
+		return place{}, err
+	}
 	if name == "" {
 		return place{}, fs.ErrNotExist
 	}
@@ -101,9 +107,12 @@ func (f *FS) lookup(name string) (node, error) {
 	if name != "" && len(split(name)) == 0 {
 		return f.mu.root, nil
 	}
-	at, err := f.existing(name)
+	at, err := f.locate(name, true)
 	if err != nil {
 		return nil, err
+	}
+	if at.node() == nil {
+		return nil, fs.ErrNotExist
 	}
 	return at.node(), nil
 }

@@ -295,6 +295,13 @@ func (f *FS) Stat(name string) (fs.FileInfo, error) {
 	return n.info(path.Clean(name)), nil
 }
 
+// ResolveLink fails for a broken link of the base; see [vfs.LinkResolver]. Other links pass for what they lead to, since the overlay
+// knows a change only by the name under which it was made.
+func (f *FS) ResolveLink(name string) (string, error) {
+	_, err := vfs.LinkTarget(f.base, name)
+	return "", err
+}
+
 // Chtimes sets a modification time; see [vfs.FS].
 func (f *FS) Chtimes(name string, mtime time.Time) error {
 	f.mu.Lock()

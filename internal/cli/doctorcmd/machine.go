@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/vfs"
 )
 
 // examineData checks the data directory, or where it would be created.
@@ -26,6 +27,9 @@ func examineData(dir string) []Finding {
 	found := []Finding{writable}
 	if where == dir {
 		found = append(found, examineQuarantine(dir))
+	}
+	if writable.Status != StatusFail {
+		found = append(found, examineCapabilities(vfs.OS(), where))
 	}
 	return append(found, examineFileSystem(where)...)
 }
@@ -109,6 +113,8 @@ func judgeSpace(free, total int64) Finding {
 	const check = "free space"
 	detail := fmt.Sprintf("%s of %s", render.Size(free), render.Size(total))
 	switch {
+	case total == 0:
+		return warn(check, "the file system tells no size, so no space is reserved: writes fail only once it is full")
 	case free < tooLittle:
 		return fail(check, "%s: produce will be refused", detail)
 	case free < littleSpace || free/100*100 < total/100*littlePercent:

@@ -14,13 +14,13 @@ import (
 // at them and removed them.
 func examineQuarantine(dataDir string) Finding {
 	const check = "quarantine"
-	entries, err := vfs.OS().List(dataDir)
+	entries, err := vfs.Entries(vfs.OS(), dataDir)
 	if err != nil {
 		return fail(check, "%v", err)
 	}
 	places := []quarantine.Place{quarantine.Beside(vfs.OS(), dataDir)}
 	for _, e := range entries {
-		if e.IsDir() && e.Name() != "lost+found" {
+		if e.IsDir() {
 			places = append(places, quarantine.In(vfs.OS(), filepath.Join(dataDir, e.Name())))
 		}
 	}

@@ -27,7 +27,7 @@ const maxMismatches = 3
 // IndexMismatches compares the index files of a partition with its segments. A missing file is not wrong: it is rebuilt
 // when the log is opened.
 func IndexMismatches(fsys vfs.FS, dir string) ([]string, error) {
-	entries, err := fsys.List(dir)
+	entries, err := vfs.Entries(fsys, dir)
 	if err != nil {
 		return nil, err
 	}

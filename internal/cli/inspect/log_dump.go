@@ -59,7 +59,7 @@ func (d *dumper) dump(path string) error {
 	if !info.IsDir() {
 		return d.file(path)
 	}
-	entries, err := d.fs.List(path)
+	entries, err := vfs.Entries(d.fs, path)
 	if err != nil {
 		return err
 	}

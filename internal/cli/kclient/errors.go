@@ -23,7 +23,7 @@ func Explain(what, name string, err error) error {
 		return fmt.Errorf("%s %q exists already", what, name)
 	case errors.Is(err, kerr.InvalidTopicException):
 		return fmt.Errorf("%q cannot name a %s: a name has 1 to 249 letters, digits, '.', '_' and '-', and must not differ from "+
-			"another topic's only in '.' and '_': %w", name, what, err)
+			"another topic's only in '.' and '_', or only in case if the server's file system ignores that: %w", name, what, err)
 	}
 	return fmt.Errorf("%s %q: %w", what, name, err)
 }

@@ -35,10 +35,13 @@ func dataDirOf(path string) (real, dataDir string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	for _, dir := range []string{real, filepath.Dir(real), filepath.Dir(named)} {
+	for _, dir := range []string{real, filepath.Dir(real)} {
 		if offline.IsDataDir(dir) {
 			return real, dir, nil
 		}
+	}
+	if dir := filepath.Dir(named); offline.IsDataDir(dir) { // the checkpoints and the journal know a linked partition by its link
+		return named, dir, nil
 	}
 	return real, "", nil
 }
@@ -46,7 +49,7 @@ func dataDirOf(path string) (real, dataDir string, err error) {
 // partitionDirs returns the path itself if it is a partition's directory, or the partitions' directories in it, in the
 // order of topics and partitions. Only a data directory may have none.
 func partitionDirs(path string) ([]string, error) {
-	entries, err := vfs.OS().List(path)
+	entries, err := vfs.Entries(vfs.OS(), path)
 	if info, bad := vfs.OS().Stat(path); err != nil && bad == nil && !info.IsDir() {
 		return nil, fmt.Errorf("%s is a file; name the directory of its partition, %s", path, filepath.Dir(path))
 	}
@@ -61,13 +64,16 @@ func partitionDirs(path string) ([]string, error) {
 		if inspect.IsOfPartition(e) {
 			return []string{path}, nil
 		}
+		if _, bad := logdir.ParseDirName(e.Name()); bad == nil && e.Type()&fs.ModeSymlink != 0 {
+			return nil, fmt.Errorf("%s: %w", filepath.Join(path, e.Name()), vfs.ErrBrokenLink)
+		}
 		if !e.IsDir() {
 			continue
 		}
-		below, err := vfs.OS().List(filepath.Join(path, e.Name()))
+		below, err := vfs.Entries(vfs.OS(), filepath.Join(path, e.Name()))
 		if err != nil {
 			if _, bad := logdir.ParseDirName(e.Name()); bad != nil && errors.Is(err, fs.ErrPermission) {
-				continue // such as lost+found
+				continue // somebody else's
 			}
 			return nil, err
 		}

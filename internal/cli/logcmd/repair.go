@@ -407,7 +407,7 @@ func (r *repairRun) verdict() error {
 
 // recordBytes estimates how many bytes of records a partition's directory holds.
 func recordBytes(dir string) (total int64) {
-	entries, err := vfs.OS().List(dir)
+	entries, err := vfs.Entries(vfs.OS(), dir)
 	if err != nil {
 		return 0
 	}

@@ -240,7 +240,7 @@ func TestScanTellsWhatEachNameIs(t *testing.T) {
 	m := memfs.New()
 	d := open(t, m)
 	orders := logdir.Partition{Topic: "orders", Index: 3}
-	for _, dir := range []string{"orders-3", "orders-3.0123-delete", "orders-3.0123-future", "orders-3.0123-stray", "lost+found", "remote-log-index-cache"} {
+	for _, dir := range []string{"orders-3", "orders-3.0123-delete", "orders-3.0123-future", "orders-3.0123-stray", "lost+found", "mine", "remote-log-index-cache"} {
 		require.NoError(t, m.MkdirAll("data/"+dir))
 	}
 	put(t, m, "data/meta.properties", "")
@@ -251,8 +251,8 @@ func TestScanTellsWhatEachNameIs(t *testing.T) {
 	put(t, m, "data/quarantine.20261130T120000.000Z.json", "what was kept aside")
 	entries, err := d.Scan()
 	require.NoError(t, err)
-	require.EqualError(t, entries[4].Err, `directory name "lost+found" is not topic-partition`)
-	entries[4].Err = nil
+	require.EqualError(t, entries[6].Err, `directory name "mine" is not topic-partition`)
+	entries[6].Err = nil
 	dir := func(name string, role logdir.Role, id string) logdir.Entry {
 		return logdir.Entry{Kind: logdir.PartitionEntry, Name: name, Dir: logdir.DirName{Role: role, Partition: orders, ID: id}}
 	}
@@ -261,9 +261,9 @@ func TestScanTellsWhatEachNameIs(t *testing.T) {
 		{Kind: logdir.SharedEntry, Name: ".lock"},
 		{Kind: logdir.SharedEntry, Name: "cleaner-offset-checkpoint"},
 		{Kind: logdir.SharedEntry, Name: "log-start-offset-checkpoint"},
-		{Kind: logdir.UnknownDir, Name: "lost+found"},
 		{Kind: logdir.SharedEntry, Name: "meta.properties"},
 		{Kind: logdir.SharedEntry, Name: "meta.properties.tmp"},
+		{Kind: logdir.UnknownDir, Name: "mine"},
 		dir("orders-3", logdir.Current, ""),
 		dir("orders-3.0123-delete", logdir.Delete, "0123"),
 		dir("orders-3.0123-future", logdir.Future, "0123"),

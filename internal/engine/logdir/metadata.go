@@ -1,7 +1,9 @@
 package logdir
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"strconv"
 	"strings"
 
@@ -21,10 +23,15 @@ type Metadata struct {
 }
 
 // ReadMetadata reads partition.metadata in a partition's directory. The error matches [fs.ErrNotExist] if there is
-// none, and is a [*FormatError] if it is damaged.
+// none, or [vfs.ErrBrokenLink] if the directory is such a link, and is a [*FormatError] if it is damaged.
 func ReadMetadata(fsys vfs.FS, partitionDir string) (Metadata, error) {
 	file := partitionDir + "/" + metadataFile
 	data, err := vfs.ReadFile(fsys, file)
+	if errors.Is(err, fs.ErrNotExist) {
+		if _, linkErr := vfs.LinkTarget(fsys, partitionDir); linkErr != nil {
+			return Metadata{}, linkErr
+		}
+	}
 	if err != nil {
 		return Metadata{}, err
 	}

@@ -38,11 +38,12 @@ type Entry struct {
 	Err error
 }
 
-// Scan returns what is in the directory, in the order of the names.
+// Scan returns what is in the directory, in the order of the names. Symbolic links are followed, and a broken one with the name of a
+// partition counts as its directory.
 func (d *Dir) Scan() ([]Entry, error) {
 	var entries []Entry
 	err := d.use(func() error {
-		list, err := d.fs.List(d.path)
+		list, err := vfs.Entries(d.fs, d.path)
 		for _, e := range list {
 			entries = append(entries, d.classify(e))
 		}
@@ -53,6 +54,11 @@ func (d *Dir) Scan() ([]Entry, error) {
 
 func (d *Dir) classify(e fs.DirEntry) Entry {
 	name := e.Name()
+	parts, err := ParseDirName(name)
+	isBrokenLink := e.Type()&fs.ModeSymlink != 0
+	if isBrokenLink && err == nil {
+		return Entry{Kind: PartitionEntry, Name: name, Dir: parts}
+	}
 	if !e.IsDir() {
 		if d.isShared(strings.TrimSuffix(name, vfs.TempSuffix)) {
 			return Entry{Kind: SharedEntry, Name: name}
@@ -65,7 +71,6 @@ func (d *Dir) classify(e fs.DirEntry) Entry {
 	if name == indexCacheDir {
 		return Entry{Kind: IndexCacheEntry, Name: name}
 	}
-	parts, err := ParseDirName(name)
 	if err != nil {
 		return Entry{Kind: UnknownDir, Name: name, Err: err}
 	}
@@ -84,6 +89,9 @@ func (d *Dir) isShared(name string) bool {
 // PartitionPath returns the path of a partition's current directory, whether it exists or not.
 func (d *Dir) PartitionPath(p Partition) string { return d.file(p.String()) }
 
+// IgnoresCase reports whether names that differ only in case lead to one directory.
+func (d *Dir) IgnoresCase() bool { return vfs.IgnoresCase(d.fs, d.file(lockFile)) }
+
 // SyncNames makes the entries of the data directory durable.
 func (d *Dir) SyncNames() error {
 	return d.use(func() error { return d.fs.SyncDir(d.path) })
@@ -92,6 +100,7 @@ func (d *Dir) SyncNames() error {
 // Retire renames a partition's directory from its present role to another one under a new random ID, and returns the
 // new name when that is durable; role is Delete, Future or Stray. Files that are open in the directory stay usable, and
 // a sync of them still succeeds: a flush that meets the renaming is no failure of the disk.
+// A directory that cannot be renamed for the Delete role, as in an image's layer, is removed at once.
 //
 // The error matches [fs.ErrNotExist] if the directory is gone, for example because somebody else retired it.
 func (d *Dir) Retire(name DirName, role Role) (DirName, error) {
@@ -110,7 +119,11 @@ func (d *Dir) Retire(name DirName, role Role) (DirName, error) {
 
 func (d *Dir) rename(from, to DirName) error {
 	return d.use(func() error {
-		if err := d.fs.Rename(d.file(from.String()), d.file(to.String())); err != nil {
+		err := d.fs.Rename(d.file(from.String()), d.file(to.String()))
+		if to.Role == Delete && isImmovable(err) {
+			return d.removeInPlace(d.file(from.String()))
+		}
+		if err != nil {
 			return err
 		}
 		return d.fs.SyncDir(d.path)
@@ -118,13 +131,21 @@ func (d *Dir) rename(from, to DirName) error {
 }
 
 // RemoveRetired removes a directory in the Delete role with all its contents, durably. It is not an error if it is
-// already gone, in whole or in part.
+// already gone, in whole or in part. Of a symbolic link it also removes the log that the link leads to.
 func (d *Dir) RemoveRetired(name DirName) error {
 	if name.Role != Delete {
 		return fmt.Errorf("%s is not marked for deletion", name)
 	}
 	return d.use(func() error {
-		if err := vfs.RemoveAll(d.fs, d.file(name.String())); err != nil {
+		dir := d.file(name.String())
+		target, err := vfs.LinkTarget(d.fs, dir)
+		if err != nil {
+			return err
+		}
+		if target != "" {
+			return d.removeLinked(dir, target)
+		}
+		if err := vfs.RemoveAll(d.fs, dir); err != nil {
 			return err
 		}
 		return d.fs.SyncDir(d.path)

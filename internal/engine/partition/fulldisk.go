@@ -58,7 +58,7 @@ func (l *diskLog) syncRecordFiles() error {
 	if err := l.store.WriteQueued(); err != nil {
 		return l.front.storageError("sync", err, true)
 	}
-	entries, err := disk.List(l.front.Dir())
+	entries, err := vfs.Entries(disk, l.front.Dir())
 	for _, entry := range entries {
 		if err == nil && logfile.IsLogName(entry.Name()) {
 			err = syncIfExists(disk, path.Join(l.front.Dir(), entry.Name()))

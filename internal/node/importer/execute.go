@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/vfs"
 )
@@ -152,6 +154,9 @@ func (im *Import) execute(ctx context.Context) error {
 				return err
 			}
 		}
+		if err := im.checkCase(); err != nil {
+			return err
+		}
 		if err := im.store.Begin(); err != nil {
 			return err
 		}
@@ -180,6 +185,25 @@ func (im *Import) checkSpace() error {
 	if need := im.plan.Bytes(); err == nil && free < need {
 		return fmt.Errorf("%s has %d bytes free, and %d are needed: use --how link or move, or exclude topics",
 			im.o.Target, free, need)
+	}
+	return nil
+}
+
+// checkCase refuses topics that would share their directories in the target.
+func (im *Import) checkCase() error {
+	if !im.store.Dir().IgnoresCase() {
+		return nil
+	}
+	names := map[string]string{}
+	for t := range im.store.View().Topics() {
+		names[strings.ToLower(t.Name)] = t.Name
+	}
+	for _, t := range im.plan.Taken() {
+		key := strings.ToLower(t.Name)
+		if other, taken := names[key]; taken && other != t.Name {
+			return fmt.Errorf("%w; exclude %s", &datadir.CaseCollisionError{Name: t.Name, Other: other}, t.Name)
+		}
+		names[key] = t.Name
 	}
 	return nil
 }
@@ -341,11 +365,19 @@ func (im *Import) moveOver(p *Partition, work string) error {
 		p.Clean = false // an earlier run has begun to convert it
 		return nil
 	}
-	if err := im.o.FS.Rename(p.Dir, work); err != nil {
+	target, err := vfs.LinkTarget(im.o.FS, p.Dir)
+	if err != nil {
+		return err
+	}
+	from := cmp.Or(target, p.Dir) // a relative link would lead nowhere once it is moved
+	if err := im.o.FS.Rename(from, work); err != nil {
 		return otherDevice(err, Move)
 	}
+	if target != "" {
+		_ = im.o.FS.Remove(p.Dir) // it leads nowhere now, and no import reads it
+	}
 	im.step("import", p.Bytes, im.total)
-	return errors.Join(im.o.FS.SyncDir(im.staging(workDir)), im.o.FS.SyncDir(path.Dir(p.Dir)))
+	return errors.Join(im.o.FS.SyncDir(im.staging(workDir)), im.o.FS.SyncDir(path.Dir(from)))
 }
 
 // settle converts a directory that Kafka has written: it gets its topic's id, its log is recovered and verified, its log

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ const chunkSize = 1 << 20
 
 // bring fills to, an empty directory, with the files of a partition, durably.
 func (im *Import) bring(ctx context.Context, p *Partition, to string) error {
-	list, err := im.o.FS.List(p.Dir)
+	list, err := vfs.Entries(im.o.FS, p.Dir)
 	if err != nil {
 		return err
 	}
@@ -68,7 +69,11 @@ func sealedSegments(list []fs.DirEntry, p *Partition) map[string]bool {
 
 // link gives a file a second name, and makes sure that its bytes are on the device.
 func (im *Import) link(from, to string) error {
-	if err := im.o.FS.Link(from, to); err != nil {
+	target, err := vfs.LinkTarget(im.o.FS, from)
+	if err != nil {
+		return err
+	}
+	if err := im.o.FS.Link(cmp.Or(target, from), to); err != nil {
 		return otherDevice(err, Link)
 	}
 	f, err := im.o.FS.Open(to, vfs.ReadWrite)
@@ -87,6 +92,9 @@ func (im *Import) link(from, to string) error {
 func otherDevice(err error, how How) error {
 	if errors.Is(err, syscall.EXDEV) {
 		return fmt.Errorf("the target is on another file system, where --how %s is impossible; use --how copy: %w", how, err)
+	}
+	if how == Link && vfs.IsLinkRefused(err) {
+		return fmt.Errorf("the file system refuses hard links; use --how copy: %w", err)
 	}
 	return err
 }
@@ -144,7 +152,7 @@ func (im *Import) copyBytes(ctx context.Context, source, target vfs.File) (size 
 
 // syncFiles makes every file of a directory durable, and the directory itself.
 func syncFiles(fsys vfs.FS, dir string) error {
-	list, err := fsys.List(dir)
+	list, err := vfs.Entries(fsys, dir)
 	if err != nil {
 		return err
 	}

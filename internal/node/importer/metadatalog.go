@@ -26,7 +26,7 @@ const snapshotFooter = 4
 
 // readImage reads the newest snapshot and the records after it.
 func readImage(fsys vfs.FS, dir string) (*image, error) {
-	list, err := fsys.List(dir)
+	list, err := vfs.Entries(fsys, dir)
 	if err != nil {
 		return nil, err
 	}

@@ -271,7 +271,7 @@ func highestProducer(l *kafkalog.Log) int64 {
 
 // measure sizes a partition's files.
 func (p *Partition) measure(fsys vfs.FS) error {
-	list, err := fsys.List(p.Dir)
+	list, err := vfs.Entries(fsys, p.Dir)
 	if err != nil {
 		return err
 	}

@@ -36,6 +36,7 @@ func (m mounted) of(name string) vfs.FS {
 func (m mounted) Open(name string, mode vfs.Mode) (vfs.File, error) {
 	return m.of(name).Open(name, mode)
 }
+func (m mounted) ResolveLink(name string) (string, error) { return vfs.LinkTarget(m.of(name), name) }
 func (m mounted) Remove(name string) error                { return m.of(name).Remove(name) }
 func (m mounted) Rename(from, to string) error            { return m.of(from).Rename(from, to) }
 func (m mounted) Link(from, to string) error              { return m.of(from).Link(from, to) }

@@ -137,7 +137,7 @@ type CreateTopic struct {
 // Errors that a Backend returns, possibly wrapped; match them with errors.Is.
 var (
 	ErrTopicExists       = errors.New("a topic of this name exists")
-	ErrTopicCollides     = errors.New("the topic's name differs from that of another topic only in '.' and '_'")
+	ErrTopicCollides     = errors.New("the topic's name collides with that of another topic")
 	ErrTooManyPartitions = errors.New("the node would have too many partitions")
 	ErrUnknownTopic      = errors.New("no topic has this name")
 	ErrUnknownTopicID    = errors.New("no topic has this id")

@@ -45,6 +45,9 @@ type Dir struct {
 	Found    foundDirs
 	Restored map[logdir.Partition]bool // had been moved aside, so the last stop says nothing about them
 
+	// stranded are the partitions whose directories were moved aside and could not be brought back. Only Settle writes it.
+	stranded map[closedKey]error
+
 	// What the checkpoints said at start, by partition.
 	recovered, watermarks, starts, cached map[logdir.Partition]int64
 
@@ -88,6 +91,7 @@ func Lock(o Options) (*Dir, error) {
 		return nil, err
 	}
 	d := &Dir{Root: dir, FS: o.FS, Path: o.Path, log: o.Log, Node: o.NodeID, now: o.Now, kept: o.Quarantined}
+	d.stranded = map[closedKey]error{}
 	if d.opened, err = o.FS.Stat(o.Path); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
@@ -200,7 +204,6 @@ func (d *Dir) Scan(ctx context.Context, workers int) error {
 	for _, e := range entries {
 		switch {
 		case e.Kind == logdir.UnknownDir && (e.Name == ObjectsDir || e.Name == KVDir || e.Name == StatisticsDir || e.Name == LakeIndexDir || e.Name == SortDir):
-		case e.Name == "lost+found": // at the root of a volume
 		case e.Name == EtcdDir:
 		case e.Kind == logdir.UnknownDir:
 			d.log.Warn("a directory that is not a partition's is left alone", "dir", e.Name, "error", e.Err)
@@ -221,7 +224,17 @@ func (d *Dir) Scan(ctx context.Context, workers int) error {
 			found[i].Topic, found[i].Err = meta.TopicID(m.TopicID), err
 		})
 	}
-	return errors.Join(read(d.Found.Partitions), read(d.Found.Strays))
+	if err := errors.Join(read(d.Found.Partitions), read(d.Found.Strays)); err != nil {
+		return err
+	}
+	d.Found.Partitions = slices.DeleteFunc(d.Found.Partitions, func(found FoundDir) bool {
+		isForeign := d.isForeignDir(found)
+		if isForeign {
+			d.log.Warn("a directory that is not a partition's is left alone", "dir", found.Name)
+		}
+		return isForeign
+	})
+	return nil
 }
 
 // readCheckpoints reads what the last process recorded about the logs.
@@ -285,45 +298,52 @@ func (d *Dir) Explain(file string, err error) error {
 // Settle reconciles directories with the metadata: it resumes deletions, moves aside the directories of topics that the
 // metadata does not know, and brings back those that were moved aside and are known again. moved is called for each
 // directory that is moved aside.
+// A directory that cannot be moved or repaired stays where it is, and affects only its own partition.
 func (d *Dir) Settle(view *meta.State, moved func(from, to string)) error {
 	var kept []FoundDir
 	for _, found := range d.Found.Partitions {
-		if err := d.healMetadata(view, &found); err != nil {
-			return err
+		stays, err := d.settle(view, &found, moved)
+		if err != nil {
+			d.log.Error("a directory could not be moved aside or repaired, and is not served; the next start tries again", "dir", found.Name,
+				"error", err)
 		}
-		topic, known := view.TopicByID(found.Topic)
-		switch {
-		case found.Err != nil && d.isHalfMade(view, found):
-			if err := d.putAside(view, found, moved); err != nil {
-				return err
-			}
-		case found.Err != nil:
-			d.log.Error("a directory does not say whose it is; it is left alone and not served", "dir", found.Name,
-				"error", found.Err)
+		if stays || err != nil {
 			kept = append(kept, found)
-		case isMoved(view, found):
-			if err := d.removeMoved(found); err != nil {
-				return err
-			}
-		case known && topic.Name == found.Name.Partition.Topic && found.Name.Partition.Index < topic.Partitions():
-			kept = append(kept, found)
-		case known && topic.Name == found.Name.Partition.Topic:
-			// Directories of partitions that the metadata does not have: what a crash leaves while partitions are added.
-			if err := d.putAside(view, found, moved); err != nil {
-				return err
-			}
-		case known:
-			d.log.Error("a directory has another name than its topic; it is left alone and not served", "dir", found.Name,
-				"topic", topic.Name)
-			kept = append(kept, found)
-		default:
-			if err := d.putAside(view, found, moved); err != nil {
-				return err
-			}
 		}
 	}
 	d.Found.Partitions = kept
-	return d.restoreStrays(view)
+	for _, stray := range d.Found.Strays {
+		if err := d.restoreStray(view, stray); err != nil {
+			d.log.Error("a directory that was moved aside could not be brought back; the next start tries again", "dir", stray.Name, "error", err)
+		}
+	}
+	if len(d.Restored) == 0 {
+		return nil
+	}
+	return d.Root.SyncNames()
+}
+
+// settle reconciles one directory, and reports whether it stays in its place.
+func (d *Dir) settle(view *meta.State, found *FoundDir, moved func(from, to string)) (stays bool, err error) {
+	if err := d.healMetadata(view, found); err != nil {
+		return true, err
+	}
+	topic, known := view.TopicByID(found.Topic)
+	switch {
+	case found.Err != nil && d.isHalfMade(view, *found):
+	case found.Err != nil:
+		d.log.Error("a directory does not say whose it is; it is left alone and not served", "dir", found.Name, "error", found.Err)
+		return true, nil
+	case isMoved(view, *found):
+		return false, d.removeMoved(*found)
+	case known && topic.Name != found.Name.Partition.Topic:
+		d.log.Error("a directory has another name than its topic; it is left alone and not served", "dir", found.Name, "topic", topic.Name)
+		return true, nil
+	case known && found.Name.Partition.Index < topic.Partitions():
+		return true, nil
+	}
+	// Of an unknown topic, or of a partition that the metadata does not have: what a crash leaves while partitions are added.
+	return false, d.putAside(view, *found, moved)
 }
 
 // isHalfMade reports whether a directory without a topic id was left by a topic creation that failed.
@@ -363,35 +383,35 @@ func (d *Dir) putAside(view *meta.State, found FoundDir, moved func(from, to str
 	return nil
 }
 
-// restoreStrays gives directories that were moved aside their names back if their topic is known and their place is free:
-// they had been moved aside under the wrong metadata.
-func (d *Dir) restoreStrays(view *meta.State) error {
-	for _, stray := range d.Found.Strays {
-		topic, known := view.TopicByID(stray.Topic)
-		if stray.Err != nil || !known || stray.Name.Partition.Index >= topic.Partitions() || isMoved(view, stray) {
-			continue
-		}
-		if replicas := topic.Assignment(stray.Name.Partition.Index).Replicas; len(replicas) > 0 && !slices.Contains(replicas, d.Node) {
-			continue // in its place it would be deleted as a replica that has moved
-		}
-		p := logdir.Partition{Topic: topic.Name, Index: stray.Name.Partition.Index}
-		if there, err := d.Exists(d.Root.PartitionPath(p)); err != nil || there {
-			continue
-		}
-		if err := d.FS.Rename(path.Join(d.Path, stray.Name.String()), d.Root.PartitionPath(p)); err != nil {
-			return err
-		}
-		if err := d.FS.SyncDir(d.Path); err != nil {
-			return err
-		}
-		d.log.Warn("a directory that was moved aside is back in its place: the metadata knows its topic again",
-			"from", stray.Name, "to", p)
-		d.Found.Partitions = append(d.Found.Partitions, FoundDir{Name: logdir.DirName{Partition: p}, Topic: stray.Topic})
-		if d.Restored == nil {
-			d.Restored = map[logdir.Partition]bool{}
-		}
-		d.Restored[p] = true
+// restoreStray gives a directory that was moved aside its name back if its topic is known and its place is free: it had been moved
+// aside under the wrong metadata. If that fails, the partition is not served, since a new log in its place would hide these records.
+func (d *Dir) restoreStray(view *meta.State, stray FoundDir) error {
+	topic, known := view.TopicByID(stray.Topic)
+	if stray.Err != nil || !known || stray.Name.Partition.Index >= topic.Partitions() || isMoved(view, stray) {
+		return nil
 	}
+	if replicas := topic.Assignment(stray.Name.Partition.Index).Replicas; len(replicas) > 0 && !slices.Contains(replicas, d.Node) {
+		return nil // in its place it would be deleted as a replica that has moved
+	}
+	p := logdir.Partition{Topic: topic.Name, Index: stray.Name.Partition.Index}
+	there, err := d.Exists(d.Root.PartitionPath(p))
+	if there {
+		return nil
+	}
+	if err == nil {
+		err = d.FS.Rename(path.Join(d.Path, stray.Name.String()), d.Root.PartitionPath(p))
+	}
+	if err != nil {
+		d.stranded[closedKey{stray.Topic, p.Index}] = fmt.Errorf("its records are in %s, which cannot be renamed: %w", stray.Name, err)
+		return err
+	}
+	d.log.Warn("a directory that was moved aside is back in its place: the metadata knows its topic again",
+		"from", stray.Name, "to", p)
+	d.Found.Partitions = append(d.Found.Partitions, FoundDir{Name: logdir.DirName{Partition: p}, Topic: stray.Topic})
+	if d.Restored == nil {
+		d.Restored = map[logdir.Partition]bool{}
+	}
+	d.Restored[p] = true
 	return nil
 }
 
@@ -406,7 +426,7 @@ func (d *Dir) Exists(name string) (bool, error) {
 
 // isEmpty reports whether a directory is empty or missing.
 func (d *Dir) isEmpty(name string) (bool, error) {
-	list, err := d.FS.List(name)
+	list, err := vfs.Entries(d.FS, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
 	}

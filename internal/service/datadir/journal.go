@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
@@ -54,7 +55,7 @@ func (d *Dir) IsStillOf(dir string, topic meta.TopicID) bool {
 
 // renumberKeptJournal frees the name of a partition if a kept journal has it, by giving that a number no partition can have.
 func (d *Dir) renumberKeptJournal(p logdir.Partition) error {
-	if p.Topic != journal.FileName+".left" {
+	if !strings.EqualFold(p.Topic, journal.FileName+".left") {
 		return nil
 	}
 	from := d.Root.PartitionPath(p)

@@ -20,13 +20,17 @@ func (d *Dir) KeepRecords(p logdir.Partition, log *kafkalog.Log, from int64) (lo
 }
 
 // KeepLog is [Dir.KeepRecords] for a whole log that is about to be reset. It links the files, so it needs no free space and keeps
-// corrupt batches too. The log must not be written to or truncated before its reset.
+// corrupt batches too. Where no link can be made, it copies. The log must not be written to or truncated before its reset.
 func (d *Dir) KeepLog(p logdir.Partition, log *kafkalog.Log) (logdir.DirName, error) {
 	return d.makeStray(p, func(dir string) error {
 		if _, err := log.SyncTo(); err != nil {
 			return err
 		}
-		return log.LinkSegments(dir)
+		err := log.LinkSegments(dir)
+		if vfs.IsLinkRefused(err) {
+			return d.copyRecords(dir, log, log.LogStart())
+		}
+		return err
 	})
 }
 

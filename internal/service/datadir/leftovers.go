@@ -4,8 +4,10 @@ import (
 	"errors"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/base/quarantine"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -23,7 +25,7 @@ var besideRecords = []string{
 // holdsNothing reports whether a directory belongs to a log that never held a record: it has no file but those of a new
 // log, and its first segment is empty. An unknown file counts as data.
 func (d *Dir) holdsNothing(dir string) (bool, error) {
-	entries, err := d.FS.List(dir)
+	entries, err := vfs.Entries(d.FS, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
 	}
@@ -55,11 +57,30 @@ func isBesideRecords(name string) bool {
 	return false
 }
 
+// isForeignDir reports whether a directory only has a name like a partition's, as a desktop's .Trash-1000 has: there is no file of a
+// log in it.
+func (d *Dir) isForeignDir(found FoundDir) bool {
+	if !errors.Is(found.Err, fs.ErrNotExist) {
+		return false
+	}
+	entries, err := vfs.Entries(d.FS, path.Join(d.Path, found.Name.String()))
+	if err != nil || len(entries) == 0 {
+		return err == nil && found.Name.Partition.Topic == ".Trash"
+	}
+	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return e.Name() == quarantine.Dir || strings.HasSuffix(e.Name(), ".log") || isBesideRecords(e.Name())
+	})
+}
+
 // putAway moves a partition's directory out of its place: one without data is marked for deletion, any other is moved
 // aside.
 func (d *Dir) putAway(name logdir.DirName) (logdir.DirName, error) {
 	role := logdir.Stray
-	nothing, err := d.holdsNothing(path.Join(d.Path, name.String()))
+	dir := path.Join(d.Path, name.String())
+	if target, err := vfs.LinkTarget(d.FS, dir); err != nil || target != "" {
+		return d.Root.Retire(name, role) // the target may be in use under another name
+	}
+	nothing, err := d.holdsNothing(dir)
 	if err != nil {
 		return logdir.DirName{}, err
 	}
@@ -76,6 +97,11 @@ func (d *Dir) Unmake(p logdir.Partition, id meta.TopicID) error {
 	var wrong *WrongDirectoryError
 	if errors.As(err, &wrong) {
 		if nothing, err := d.holdsNothing(d.Root.PartitionPath(p)); err != nil || !nothing {
+			return err
+		}
+		if err := d.checkSpelling(p); IsForeign(err) {
+			return nil
+		} else if err != nil {
 			return err
 		}
 	} else if err != nil {

@@ -67,16 +67,23 @@ func (d *Dir) MakePartition(topic string, index int32, id meta.TopicID) (dir str
 
 // PreparePartition creates the directory of a partition, which may not survive a crash until the creation is done, and
 // returns its path. Another directory in its place is moved aside first, or removed if it has no data: a topic is only
-// created when no other has its name, so that directory belongs to none.
+// created when no other has its name, so that directory belongs to none. If its name differs in case it may well belong to one, and
+// the error is a [*CaseCollisionError].
 func (d *Dir) PreparePartition(c *logdir.Creation, topic string, index int32, id meta.TopicID) (string, error) {
 	p := logdir.Partition{Topic: topic, Index: index}
 	if err := d.renumberKeptJournal(p); err != nil {
+		return "", err
+	}
+	if err := d.stranded[closedKey{id, index}]; err != nil {
 		return "", err
 	}
 	_, err := d.CheckPartition(topic, index, id)
 	var wrong *WrongDirectoryError
 	switch {
 	case errors.As(err, &wrong):
+		if err := d.checkSpelling(p); err != nil {
+			return "", err
+		}
 		to, err := d.putAway(logdir.DirName{Partition: p})
 		if err != nil {
 			return "", err
@@ -94,11 +101,6 @@ func (d *Dir) PreparePartition(c *logdir.Creation, topic string, index int32, id
 	return c.Partition(p, logdir.UUID(id))
 }
 
-// Retire renames a partition's directory for removal.
-func (d *Dir) Retire(topic string, index int32) (logdir.DirName, error) {
-	return d.Root.Retire(logdir.DirName{Partition: logdir.Partition{Topic: topic, Index: index}}, logdir.Delete)
-}
-
 // RetireLog closes a log for good and renames its directory for removal.
 func (d *Dir) RetireLog(l *partition.Log) (logdir.DirName, error) {
 	return d.retireLog(l, logdir.Delete)
@@ -112,7 +114,7 @@ func (d *Dir) SetLogAside(l *partition.Log) (logdir.DirName, error) {
 func (d *Dir) retireLog(l *partition.Log, role logdir.Role) (name logdir.DirName, err error) {
 	err = l.Remove(func() (string, error) {
 		var err error
-		name, err = d.Root.Retire(logdir.DirName{Partition: logdir.Partition{Topic: l.Topic(), Index: l.Index()}}, role)
+		name, err = d.Retire(logdir.Partition{Topic: l.Topic(), Index: l.Index()}, l.TopicID(), role)
 		return path.Join(d.Path, name.String()), err
 	})
 	return name, err

@@ -389,7 +389,8 @@ func (r *replay) restore(t *target) (err error) {
 	}
 	file, err := r.FS.Open(t.file, vfs.ReadWrite)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		_, err = vfs.LinkTarget(r.FS, path.Dir(t.file)) // behind a broken link, the file may exist on a disk that is not mounted
+		return err
 	}
 	if err != nil {
 		return err

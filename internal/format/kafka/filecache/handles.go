@@ -420,6 +420,9 @@ func (f evictingFS) Open(name string, mode vfs.Mode) (vfs.File, error) {
 	return f.cache.openFile(name, mode)
 }
 
+// ResolveLink is that of the file system below.
+func (f evictingFS) ResolveLink(name string) (string, error) { return vfs.LinkTarget(f.FS, name) }
+
 // SyncDir is that of the file system below, which opens the directory, tried twice when descriptors have run out.
 func (f evictingFS) SyncDir(name string) error {
 	err := f.FS.SyncDir(name)

@@ -3,6 +3,7 @@ package hosting
 import (
 	"cmp"
 	"errors"
+	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
@@ -10,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
 )
 
 // makeLog makes a log whose directory may not survive a crash until the creation is done.
@@ -40,6 +42,21 @@ func (s *Set) unmakeLogs(id meta.TopicID, h *hosted, first int32) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// CheckName fails with a [*datadir.CaseCollisionError] if a new topic on disk would have the directories of another. The caller holds
+// [Set.Lock].
+func (s *Set) CheckName(name string) error {
+	if !s.data.Root.IgnoresCase() {
+		return nil
+	}
+	view := s.meta.View()
+	for t := range view.Topics() {
+		if t.Name != name && strings.EqualFold(t.Name, name) && !onObjectStore(s.catalog.Topic(view, t).Config) {
+			return &datadir.CaseCollisionError{Name: name, Other: t.Name}
+		}
+	}
+	return nil
 }
 
 // Create makes the partitions from first to total-1 durable, and then calls commit to add them to the metadata, so that a

@@ -3,6 +3,7 @@ package hosting
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -10,10 +11,11 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
 )
 
 // retireLogs closes the logs of a deleted topic and renames their directories for removal.
-func (s *Set) retireLogs(h *hosted) (dirs []logdir.DirName, err error) {
+func (s *Set) retireLogs(id meta.TopicID, h *hosted) (dirs []logdir.DirName, err error) {
 	dirs = make([]logdir.DirName, len(h.logs))
 	errs := make([]error, len(h.logs))
 	if err := parallel.Each(s.env.Life, len(h.logs), s.config.RecoveryThreads, func(i int) {
@@ -21,13 +23,20 @@ func (s *Set) retireLogs(h *hosted) (dirs []logdir.DirName, err error) {
 			dirs[i], errs[i] = s.data.RetireLog(h.logs[i])
 			return
 		}
-		if !h.absent(i) {
-			dirs[i], errs[i] = s.data.Retire(h.name, int32(i))
+		if h.absent(i) {
+			return
+		}
+		dirs[i], errs[i] = s.data.Retire(logdir.Partition{Topic: h.name, Index: int32(i)}, id, logdir.Delete)
+		if datadir.IsForeign(errs[i]) || errors.Is(errs[i], fs.ErrNotExist) {
+			errs[i] = nil // the topic has no directory here
+		}
+		if dirs[i].Role == logdir.Stray {
+			s.env.Log.Warn("a deleted partition is behind a broken link, so its records could not be removed", "link", dirs[i])
 		}
 	}); err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(dirs, func(d logdir.DirName) bool { return d == logdir.DirName{} }), errors.Join(errs...)
+	return slices.DeleteFunc(dirs, func(d logdir.DirName) bool { return d.Role != logdir.Delete }), errors.Join(errs...)
 }
 
 // removeLater removes the directories of deleted topics after the delay, and then the metadata log's record of the
@@ -44,17 +53,19 @@ func (s *Set) removeLater(dirs []logdir.DirName, keys []string, delay time.Durat
 }
 
 func (s *Set) removeDirs(dirs []logdir.DirName, keys []string) {
+	isDone := true
 	for _, dir := range dirs {
 		if s.env.Life.Err() != nil {
 			return
 		}
 		if err := s.data.Root.RemoveRetired(dir); err != nil {
 			s.env.Log.Warn("a deleted partition could not be removed; the next start tries again", "dir", dir, "error", err)
-			return
+			isDone = false
+			continue
 		}
 		s.env.Log.Info("deleted partition removed", "dir", dir)
 	}
-	if !allBrokersActive(s.meta.View()) {
+	if !isDone || len(keys) == 0 || !allBrokersActive(s.meta.View()) {
 		return
 	}
 	forget := make([]meta.Command, len(keys))

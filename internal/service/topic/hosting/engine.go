@@ -320,9 +320,15 @@ func (s *Set) logOptions(p logPlan) partition.Options {
 
 // resumeDeletions removes the directories of topics whose deletion an earlier process did not finish.
 func (s *Set) resumeDeletions(view *meta.State) {
+	inPlace := map[string]bool{} // the next start needs the key to finish such a deletion
+	for _, found := range s.data.Found.Partitions {
+		inPlace[datadir.DeletingKey(found.Topic)] = true
+	}
 	var keys []string
 	for key := range view.List(datadir.DeletingPrefix) {
-		keys = append(keys, key)
+		if !inPlace[key] {
+			keys = append(keys, key)
+		}
 	}
 	if view.Clustered() { // once this node is active again
 		s.removeLater(nil, keys, time.Minute)

@@ -36,9 +36,9 @@ func (s *Set) watchMove(id meta.TopicID) func() partition.MoveState {
 
 // dropMoved closes the logs of a topic that the metadata has on object storage now, and schedules the removal of their
 // directories. It returns the topic without them.
-func (s *Set) dropMoved(h *hosted, delay time.Duration) *hosted {
+func (s *Set) dropMoved(id meta.TopicID, h *hosted, delay time.Duration) *hosted {
 	s.env.Log.Info("a topic has moved to object storage; its replicas here are deleted", "topic", h.name)
-	dirs, err := s.retireLogs(h)
+	dirs, err := s.retireLogs(id, h)
 	if err != nil {
 		s.env.Log.Error("directories of a moved topic could not be removed; the next start tries again", "topic", h.name, "error", err)
 	}

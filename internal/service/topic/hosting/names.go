@@ -1,8 +1,12 @@
 package hosting
 
-import "sync"
+import (
+	"strings"
+	"sync"
+)
 
-// nameLocks serializes the changes to one topic name: two topics of the same name would have the same directories.
+// nameLocks serializes the changes to one topic name: two topics of the same name would have the same directories. So may two
+// whose names differ only in case, which therefore share a lock.
 type nameLocks struct {
 	mu   sync.Mutex
 	held map[string]*nameLock
@@ -15,6 +19,7 @@ type nameLock struct {
 
 // lock waits for the name and returns a function that releases it.
 func (n *nameLocks) lock(name string) (unlock func()) {
+	name = strings.ToLower(name)
 	n.mu.Lock()
 	if n.held == nil {
 		n.held = map[string]*nameLock{}

@@ -87,7 +87,7 @@ func (s *Set) Apply(id meta.TopicID) {
 	want := s.catalog.Topic(view, t)
 	if !ok {
 		if view.Clustered() && !onObjectStore(want.Config) {
-			s.dropNamesake(t.Name)
+			s.dropNamesake(view, t.Name)
 		}
 		h = &hosted{name: t.Name}
 	}
@@ -98,7 +98,7 @@ func (s *Set) Apply(id meta.TopicID) {
 	if onObjectStore(want.Config) {
 		count = 0
 		if _, moved := view.ObjectTopicTable(id); moved && len(h.logs) > 0 {
-			h = s.dropMoved(h, time.Duration(want.Config.FileDeleteDelayMs)*time.Millisecond)
+			h = s.dropMoved(id, h, time.Duration(want.Config.FileDeleteDelayMs)*time.Millisecond)
 		}
 	}
 	h = h.resized(count)
@@ -135,19 +135,20 @@ func (s *Set) raiseEpochs(h *hosted, want *backend.Topic) {
 // drop closes the logs of a deleted topic and schedules the removal of their directories.
 func (s *Set) drop(id meta.TopicID) {
 	h := s.partitions.take(id)
-	dirs, err := s.retireLogs(h)
+	dirs, err := s.retireLogs(id, h)
 	s.mu.Lock()
 	notify := s.onDelete
 	s.mu.Unlock()
 	for _, f := range notify {
 		f()
 	}
+	keys := []string{datadir.DeletingKey(id)}
 	if err != nil {
 		// The topic is gone, as requested; the next start resumes with its directories.
 		s.env.Log.Error("directories of a deleted topic could not be moved aside", "topic", h.name, "error", err)
-		return
+		keys = nil
 	}
-	s.removeLater(dirs, []string{datadir.DeletingKey(id)}, time.Duration(h.applied.Config.FileDeleteDelayMs)*time.Millisecond)
+	s.removeLater(dirs, keys, time.Duration(h.applied.Config.FileDeleteDelayMs)*time.Millisecond)
 }
 
 // onObjectStore reports whether a topic's records are in tablets. The set holds no logs or directories for it.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
@@ -17,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/placement"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/internal/service/reconcile"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
@@ -195,7 +197,7 @@ func (s *Set) applyReplicas(h *hosted, t *meta.Topic, want *backend.Topic) {
 		}
 		// A copy is given up only while another node leads without it.
 		if !h.absent(i) && p.Leader >= 0 && !candidate && (!assigned || outdated || isDamage(h.errs[i])) {
-			s.removeReplica(h, i, want.Config, outdated)
+			s.removeReplica(t.ID, h, i, want.Config, outdated)
 		}
 		if assigned && h.absent(i) {
 			missing = append(missing, logPlan{
@@ -276,7 +278,7 @@ func (s *Set) createReplicas(h *hosted, plans []logPlan) {
 
 // removeReplica deletes a replica that has moved to another node. One that could not be opened, is outdated, or may hold what
 // the leader has never seen, is kept aside instead.
-func (s *Set) removeReplica(h *hosted, i int, config topicconfig.Config, outdated bool) {
+func (s *Set) removeReplica(id meta.TopicID, h *hosted, i int, config topicconfig.Config, outdated bool) {
 	name := logdir.DirName{Partition: logdir.Partition{Topic: h.name, Index: int32(i)}}
 	var to logdir.DirName
 	var err error
@@ -289,19 +291,22 @@ func (s *Set) removeReplica(h *hosted, i int, config topicconfig.Config, outdate
 		if to, err = s.data.RetireLog(l); err == nil {
 			s.removeLater([]logdir.DirName{to}, nil, time.Duration(config.FileDeleteDelayMs)*time.Millisecond)
 		}
-	} else if to, err = s.data.Root.Retire(name, logdir.Stray); err == nil {
+	} else if to, err = s.data.Retire(name.Partition, id, logdir.Stray); err == nil {
 		s.env.Log.Warn("a corrupt replica was moved aside; the leader has its records", "from", name, "to", to)
 	}
 	h.logs[i], h.errs[i] = nil, errNoReplica
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !datadir.IsForeign(err) {
 		h.errs[i] = s.unserved(logPlan{topic: h.name, index: int32(i)}, err)
 	}
 }
 
 // dropNamesake drops a deleted topic that still has the directories which a new topic of its name needs.
-func (s *Set) dropNamesake(name string) {
+func (s *Set) dropNamesake(view *meta.State, name string) {
 	for id, h := range s.partitions.snapshot() {
-		if h.name == name && h.applied != nil {
+		if !strings.EqualFold(h.name, name) || h.applied == nil {
+			continue
+		}
+		if _, exists := view.TopicByID(id); !exists {
 			s.drop(id)
 		}
 	}

@@ -23,6 +23,11 @@ func (a *Admin) createTopic(t backend.CreateTopic) error {
 	if err != nil {
 		return err
 	}
+	if config.Storage.OnDisk() {
+		if err := a.partitions.CheckName(t.Name); err != nil {
+			return fmt.Errorf("%w: %w", backend.ErrTopicCollides, err)
+		}
+	}
 	if !topicview.InternalTopic(t.Name) { // whose settings are the server's
 		a.warnInactive(t.Name, config)
 	}
@@ -61,7 +66,7 @@ func creatable(s *meta.State, name string) error {
 		return fmt.Errorf("%w: %s", backend.ErrTopicExists, name)
 	}
 	if other, ok := s.CollidingTopic(name); ok {
-		return fmt.Errorf("%w: %s and %s", backend.ErrTopicCollides, name, other)
+		return fmt.Errorf("%w: %s differs from %s only in '.' and '_'", backend.ErrTopicCollides, name, other)
 	}
 	return nil
 }
