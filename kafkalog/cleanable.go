@@ -78,11 +78,15 @@ func (l *Log) cleanable(v *view, conf *Config, now, limit int64) (Cleanable, err
 // RollIfOverdue rolls the active segment if its first batch is older than MaxCompactionLagMs, so that an idle log is compacted too.
 // It returns the errors of [Log.Roll].
 func (l *Log) RollIfOverdue(now time.Time) error {
+	return l.rollIfOlder(now, l.config.Load().MaxCompactionLagMs)
+}
+
+func (l *Log) rollIfOlder(now time.Time, ageMs int64) error {
 	v := l.view.Load()
 	if v.active().size.Load() == 0 {
 		return nil
 	}
-	_, overdue, err := v.active().compactionLag(&Config{MaxCompactionLagMs: l.config.Load().MaxCompactionLagMs}, now.UnixMilli())
+	_, overdue, err := v.active().compactionLag(&Config{MaxCompactionLagMs: ageMs}, now.UnixMilli())
 	switch {
 	case l.viewChanged(v, err):
 		return nil

@@ -26,8 +26,9 @@ func (p Policy) Has(q Policy) bool { return p&q == q }
 // retention of 0 ms. The zero Config is the same as DefaultConfig.
 //
 // In any other literal, a limit that is omitted or 0 is no limit. That holds for RetentionMs, RetentionBytes, SegmentBytes, SegmentMs,
-// MaxCompactionLagMs and ProducerExpirationMs. SegmentIndexBytes and DeleteRetentionMs get their defaults. The other fields mean 0: without
-// a Policy nothing expires, and every append is flushed unless both FlushMessages and FlushMs are set.
+// MaxCompactionLagMs and ProducerExpirationMs. SegmentIndexBytes and DeleteRetentionMs get their defaults. A retention without a Policy
+// implies PolicyDelete, and [Open] refuses one with PolicyCompact alone. The other fields mean 0: every append is flushed unless both
+// FlushMessages and FlushMs are set.
 type Config struct {
 	// SegmentBytes [segment.bytes] is the maximum size of a segment, up to 2^31-1. A single larger batch is accepted,
 	// alone in its segment.
@@ -149,6 +150,9 @@ func (c Config) normalised() Config {
 func (c Config) withoutOmittedLimits() Config {
 	c.RetentionMs = cmp.Or(c.RetentionMs, -1)
 	c.RetentionBytes = cmp.Or(c.RetentionBytes, -1)
+	if c.Policy == 0 && (c.RetentionMs >= 0 || c.RetentionBytes >= 0) {
+		c.Policy = PolicyDelete
+	}
 	for _, limit := range []*int64{&c.SegmentMs, &c.MaxCompactionLagMs, &c.ProducerExpirationMs} {
 		*limit = cmp.Or(*limit, math.MaxInt64)
 	}
@@ -158,6 +162,25 @@ func (c Config) withoutOmittedLimits() Config {
 	c.isComplete = true
 	return c
 }
+
+// checkRetention fails if a normalised Config has a retention, other than the default, that its policy ignores.
+func (c *Config) checkRetention() error {
+	isSet := c.RetentionBytes >= 0 || (c.RetentionMs >= 0 && c.RetentionMs != DefaultConfig().RetentionMs)
+	if isSet && !c.Policy.Has(PolicyDelete) {
+		return errIgnoredRetention
+	}
+	return nil
+}
+
+// checkLiteral is checkRetention for a Config as the caller gave it. In a literal, no retention is a default.
+func (c Config) checkLiteral() error {
+	if !c.isComplete && c.Policy == PolicyCompact && (c.RetentionMs > 0 || c.RetentionBytes > 0) {
+		return errIgnoredRetention
+	}
+	return nil
+}
+
+var errIgnoredRetention = &ArgumentError{Argument: "Policy", Reason: "ignores the retention: add PolicyDelete, or set the retention to -1"}
 
 // offsetEntries and timeEntries are the capacities of the two indexes.
 func (c *Config) offsetEntries() int { return int(c.SegmentIndexBytes / 8) }

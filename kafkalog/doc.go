@@ -19,15 +19,16 @@
 //		fmt.Printf("%s\n", must(record, err).Value)
 //	}
 //
-// [Log.WaitPast] waits for further records. These three calls are all that most programs need. The others work on batches.
+// [Log.WaitPast] waits for further records. [Log.Upkeep], called every minute or so, applies retention and compaction.
+// These four calls are all that most programs need. The others work on batches.
 //
 // [Log.Append] takes one batch of package batch, assigns the next offset and writes it. [Log.Read] and [Log.ReadRaw]
 // return batches from an offset onwards; [Log.ReadRegions] describes the same bytes as file ranges that can be sent
 // to a socket without a copy. [Log.Sync] makes everything appended so far durable; nothing is guaranteed to be
 // durable before that, unless the [Config] says so.
 //
-// [Log.Tick] applies retention and [Log.Compact] compaction; the log runs neither by itself. docs/developing/embedding.md describes these,
-// scheduled delivery, commit stamps and direct I/O.
+// The log runs no maintenance by itself. docs/developing/embedding.md describes its single steps, scheduled delivery,
+// commit stamps and direct I/O.
 //
 // # What is promised
 //

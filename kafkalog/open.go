@@ -60,11 +60,14 @@ type Options struct {
 // transaction. [PlanRepair] then says what can be saved.
 //
 // Open locks the directory until [Log.Close] or [Log.Fence]. Meanwhile another Open of it, in any process, fails with [ErrLocked].
-// Errors are of class [ErrStorage], and [ErrClosed] of a closed Env.
+// Errors are of class [ErrStorage], [ErrClosed] of a closed Env, and an [*ArgumentError] for a [Config] that contradicts itself.
 func Open(env *Env, dir string, o Options) (*Log, error) { return openRebuilding(env, dir, o, nil) }
 
 // openRebuilding is Open that also rebuilds the transaction indexes of the segments with the given base offsets.
 func openRebuilding(env *Env, dir string, o Options, wrongTxns []int64) (*Log, error) {
+	if err := o.Config.checkLiteral(); err != nil {
+		return nil, err
+	}
 	c := o.Config.normalised()
 	o.Config = c
 	l := &Log{env: env, dir: dir, contiguous: o.Contiguous, replicated: o.Replicated}
