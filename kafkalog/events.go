@@ -14,7 +14,7 @@ import (
 type Events struct {
 	// PartialBatch reports that recovery cut off a torn or corrupt tail, or what followed records that were lost.
 	PartialBatch func(PartialBatchEvent)
-	// DamagedBatch reports that recovery found damage in flushed data and left it in place.
+	// DamagedBatch reports that recovery or a raw read found damage in flushed data and left it in place.
 	DamagedBatch func(DamagedBatchEvent)
 	// Split reports that Open split a segment whose offsets did not fit its indexes.
 	Split func(SplitEvent)

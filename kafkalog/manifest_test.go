@@ -201,7 +201,10 @@ func TestARawReadSkipsNoHeaderWithADamagedBaseOffset(t *testing.T) {
 	require.NoError(t, l.Close())
 	edit(t, b.fs, logPath(0), flip(placedBatches(t, b.fs)[1000].position+6))
 	l = b.open(Options{Clean: true})
-	_, err := l.ReadRaw(0, l.LogEnd(), 1<<20)
+	read, err := l.ReadRaw(0, l.LogEnd(), 1<<20)
+	require.NoError(t, err)
+	require.Len(t, read.Bytes, int(placedBatches(t, b.fs)[1000].position))
+	_, err = l.ReadRaw(read.LastOffset+1, l.LogEnd(), 1<<20)
 	require.ErrorContains(t, err, logPath(0))
 }
 

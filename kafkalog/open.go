@@ -309,7 +309,6 @@ func (ld *loader) attach(s *segment, end int64, names []string) error {
 	s.openedAt = size
 	s.limit.Store(end)
 	s.anchor = anchor{position: known.bytes, next: known.next}
-	s.inherited = size
 	if end < math.MaxInt64 && size == known.bytes && known.largestNext > 0 {
 		s.max.set(known.largest, known.largestNext-1)
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math"
 	"sync/atomic"
-	"time"
 
 	"github.com/tidemark-io/tidemark/batch"
 )
@@ -26,7 +25,7 @@ type ReadPlan struct {
 	parts    []planPart
 	space    [2]planPart // for parts, mostly enough
 	released bool
-	verifies bool         // the reader checks the offsets of every batch itself
+	verifies bool         // the reader checks every batch itself
 	holders  atomic.Int32 // the plan and the regions made from it; the last one closes the files
 }
 
@@ -163,7 +162,7 @@ func (p *ReadPlan) Bytes() (RawRead, error) {
 	return RawRead{StartOffset: regions.StartOffset, LastOffset: regions.LastOffset, Bytes: data}, nil
 }
 
-// Regions finds the file ranges of what was planned. It reads batch headers, and blocks on the device for these. The
+// Regions finds the file ranges of what was planned. It reads as [Log.ReadRegions] does, and blocks on the device. The
 // caller releases the regions. Errors are [ErrTruncated], and of class [ErrStorage].
 func (p *ReadPlan) Regions() (*Regions, error) {
 	if p.released {
@@ -189,7 +188,15 @@ func (p *ReadPlan) Regions() (*Regions, error) {
 			}
 		}
 		part := &p.parts[i]
+		before := sel
 		from, to, err := sel.take(&part.reader)
+		if err == nil {
+			to, err = sel.keepVerified(&part.reader, from, to)
+		}
+		if err != nil && before.found && !errors.Is(err, ErrTruncated) { // the next read begins at the damage, and gets the error
+			sel = before
+			break
+		}
 		if err == nil && !sel.done {
 			err = p.leave(i, &sel)
 		}
@@ -260,10 +267,7 @@ func (sel *selection) take(r *segmentReader) (start, end int64, err error) {
 		sel.include(&h)
 		start, end = at, walk.position
 	}
-	if !sel.verifies && sel.budget >= skipAtLeast && r.segment.isUnwalked(walk.position, walk.position+sel.budget) {
-		began := r.segment.env.now()
-		defer func() { r.noteWalked(start, end, began) }()
-	} else if err := sel.skipByIndex(r, &walk); err != nil {
+	if err := sel.skipByIndex(r, &walk); err != nil {
 		return 0, 0, err
 	}
 	for {
@@ -277,25 +281,6 @@ func (sel *selection) take(r *segmentReader) (start, end int64, err error) {
 			return start, end, nil
 		}
 		sel.include(&h)
-	}
-}
-
-// isUnwalked reports whether a range has batches whose offsets this process has not checked. A raw read must not skip their headers:
-// its reader can verify checksums, but would follow a damaged base offset past records that it has not read.
-func (s *segment) isUnwalked(from, to int64) bool {
-	walked := s.walked.Load()
-	return from < s.inherited && (walked == nil || from < walked.from || min(to, s.inherited) > walked.to)
-}
-
-// noteWalked remembers a range whose headers were checked. The walk has taken it from the device, so it is paced like a cold read.
-func (r *segmentReader) noteWalked(from, to int64, began time.Time) {
-	s, span := r.segment, byteSpan{from, to}
-	if old := s.walked.Load(); old != nil && from <= old.to && old.from <= to {
-		span = byteSpan{min(from, old.from), max(to, old.to)}
-	}
-	s.walked.Store(&span)
-	if _, isCold := (&region{reader: *r, from: from, length: to - from}).coldFile(); isCold {
-		s.env.paceColdRead(s.env.now().Sub(began))
 	}
 }
 

@@ -172,8 +172,11 @@ func (p *region) undecodable(framed []byte, position int64, err error) error {
 
 // ReadRaw returns the bytes of whole batches from the one that holds or follows fetch: those whose base offset is below
 // limit, as many as fit into maxBytes, but always the first one, however large it is. It continues into later segments.
-// At or above the log end, and at or above limit, it returns no bytes and no error. The checksums are not verified: the
-// reader of the bytes does that. It does not wait for an append, and blocks on the device.
+// At or above the log end, and at or above limit, it returns no bytes and no error. It does not wait for an append, and
+// blocks on the device.
+//
+// Batches that this Log has not appended are verified when they are first read. A read ends before a damaged one, and the read that
+// begins with it fails with a [*ChecksumError] or a [*CorruptionError].
 //
 // Errors are [*OffsetTooLowError] below the log start, [*OffsetBelowLocalStartError], [*ArgumentError] for an offset in
 // a hole of more than 2^31-1 offsets, and of class [ErrStorage].
@@ -192,12 +195,12 @@ func (l *Log) ReadRaw(fetch, limit int64, maxBytes int) (RawRead, error) {
 }
 
 // ReadRegions is [Log.ReadRaw] without the copy: it returns the location of the bytes. The caller releases the
-// regions. It reads batch headers only.
+// regions. Apart from that verification, it reads batch headers only.
 func (l *Log) ReadRegions(fetch, limit int64, maxBytes int) (*Regions, error) {
 	return l.readRegions(fetch, limit, maxBytes, false)
 }
 
-// readRegions is ReadRegions. verifies says that the caller checks the offsets of every batch itself.
+// readRegions is ReadRegions. verifies says that the caller checks every batch itself.
 func (l *Log) readRegions(fetch, limit int64, maxBytes int, verifies bool) (*Regions, error) {
 	for {
 		plan, err := l.PlanRead(fetch, limit, maxBytes)

@@ -161,10 +161,14 @@ func TestF04_DamageInFlushedRecordsIsReportedAndNothingIsLost(t *testing.T) {
 			c.o.Config = smallSegments()
 			l := b.open(c.o)
 			require.Equal(t, end, l.LogEnd(), "never shorter")
-			raw := allBytes(t, l)
-			require.Len(t, raw, len(all), "raw reads serve what is there, the client sees the checksum")
-			_, err := l.Read(0, 1<<20)
 			var damage *ChecksumError
+			raw, err := l.ReadRaw(0, end, 1<<20)
+			if err == nil {
+				require.Equal(t, all[:len(raw.Bytes)], raw.Bytes, "raw reads serve what precedes the damage")
+				_, err = l.ReadRaw(raw.LastOffset+1, end, 1<<20)
+			}
+			require.ErrorAs(t, err, &damage)
+			_, err = l.Read(0, 1<<20)
 			require.ErrorAs(t, err, &damage)
 			require.ErrorIs(t, err, ErrStorage)
 			require.Equal(t, c.file, damage.Path)

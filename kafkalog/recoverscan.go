@@ -289,7 +289,7 @@ func (rec *recovery) finish(bad error) error {
 	if err := errors.Join(rec.writeAgain(), rec.keepTime(), s.rewriteTransactions(rec.aborted)); err != nil {
 		return err
 	}
-	s.openedAt, s.inherited = rec.at, 0
+	s.openedAt = rec.at
 	if rec.at > 0 {
 		s.recordsEnd = rec.expect
 	}

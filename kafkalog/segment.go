@@ -34,10 +34,10 @@ type segment struct {
 	indexTold, timesTold atomic.Bool  // that the index cannot be used
 
 	// A batch's checksum leaves out its base offset, so readers compare that with what is known from elsewhere.
-	limit     atomic.Int64             // its offsets lie below this one
-	anchor    anchor                   // never changes once readers see the segment
-	inherited int64                    // bytes whose batches this process neither wrote nor recovered; likewise
-	walked    atomic.Pointer[byteSpan] // of those, what a read has walked
+	limit  atomic.Int64 // its offsets lie below this one
+	anchor anchor       // never changes once readers see the segment
+
+	verified verifiedBytes // of those below openedAt; for readers
 
 	recordsEnd int64 // the offset after the last batch, 0 if that is not known
 	unlisted   bool  // it must not be in the manifest, whose lock guards this
@@ -49,7 +49,7 @@ type segment struct {
 	max     maxStamp    // for readers
 	finding sync.Mutex  // held while max is found
 
-	openedAt   int64 // size when this process opened or created the segment
+	openedAt   int64 // size when this process opened or created the segment; never changes once readers see it
 	unindexed  int64 // bytes since the last index entry
 	firstStamp int64 // max timestamp of the first batch, unknownStamp until it was looked up
 	created    int64 // ms: when this process opened or created the segment
@@ -76,9 +76,6 @@ func (a anchor) check(h *batch.Header, end int64) error {
 	}
 	return fmt.Errorf("last offset is %d, and was %d when the batch was synced", h.LastOffset(), a.next-1)
 }
-
-// byteSpan is the positions from one up to another.
-type byteSpan struct{ from, to int64 }
 
 // unknownStamp is the first timestamp of a segment that nobody looked up.
 const unknownStamp = math.MinInt64

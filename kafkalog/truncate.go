@@ -176,7 +176,6 @@ func (l *Log) cutActive(offset int64) error {
 	next.file, next.index, next.times, next.txns = old.file, old.index, old.times, old.txns
 	next.size.Store(cut)
 	next.openedAt = min(old.openedAt, cut)
-	next.inherited = min(old.inherited, cut)
 	if old.anchor.position <= cut {
 		next.anchor = old.anchor
 	}

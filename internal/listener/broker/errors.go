@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
+	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
 // Error codes of the Kafka protocol, under Kafka's names. The numbers are the wire's.
@@ -252,6 +253,9 @@ func codeOf(err error) int16 {
 		if code, ok := validationCodes[invalid.Kind]; ok {
 			return code
 		}
+	}
+	if _, isDamaged := errors.AsType[*kafkalog.ChecksumError](err); isDamaged {
+		return codeCorruptMessage // clients show this one to the application, and would retry a storage error in silence
 	}
 	var config *topicconfig.InvalidError
 	if errors.As(err, &config) {
