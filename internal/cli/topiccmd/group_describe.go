@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/producerapi"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/shareapi"
 )
 
 // describedGroup is what `group describe` prints of one group.
@@ -30,6 +31,7 @@ type describedGroup struct {
 	Lag         groupLag `json:"lag"`
 
 	SlowConsumers []producerapi.SlowConsumer `json:"slow_consumers,omitempty"`
+	Failures      []shareapi.Failures        `json:"failures,omitempty"`
 }
 
 func newGroupDescribe(client *kclient.Flags) *cobra.Command {
@@ -65,14 +67,19 @@ func newGroupDescribe(client *kclient.Flags) *cobra.Command {
 				return kclient.Explain("group", g.Group, kerr.GroupIDNotFound)
 			}
 			members := membersOf(g)
+			var failures []shareapi.Failures
 			if g.ProtocolType == "share" {
 				if members, err = shareMembers(c.Context(), kadm.NewClient(kc), g.Group); err != nil {
 					return err
+				}
+				if failures, err = shareapi.FetchFailures(c.Context(), kc, g.Group); err != nil {
+					return kclient.Explain("group", g.Group, err)
 				}
 			}
 			rows = append(rows, describedGroup{
 				Name: g.Group, State: g.State, Protocol: g.ProtocolType, Assignor: g.Protocol,
 				Coordinator: g.Coordinator.NodeID, Members: members, Lag: lag, SlowConsumers: slowConsumers(c.Context(), kc, g),
+				Failures: failures,
 			})
 		}
 		if asJSON {
@@ -118,7 +125,10 @@ func (g describedGroup) print(c *cobra.Command) error {
 	for _, slow := range g.SlowConsumers {
 		cli.Warnf(c, "group %s: %s", g.Name, slow)
 	}
-	if err := g.Lag.print(c); err != nil || len(g.Members) == 0 {
+	if err := g.Lag.print(c); err != nil {
+		return err
+	}
+	if err := g.printFailures(c); err != nil || len(g.Members) == 0 {
 		return err
 	}
 	t := render.NewTable(out, "MEMBER", "CLIENT", "HOST", "PARTITIONS")
@@ -128,6 +138,17 @@ func (g describedGroup) print(c *cobra.Command) error {
 			name = *m.Instance + " (" + m.ID + ")"
 		}
 		t.Row(name, m.Client, m.Host, m.partitions())
+	}
+	return t.Flush()
+}
+
+func (g describedGroup) printFailures(c *cobra.Command) error {
+	if len(g.Failures) == 0 {
+		return nil
+	}
+	t := render.NewTable(c.OutOrStdout(), "TOPIC", "PARTITION", "AWAITING-DEAD-LETTER", "GIVEN-UP", "LATEST-OFFSETS")
+	for _, f := range g.Failures {
+		t.Row(f.Topic, f.Partition, f.Waiting, f.GivenUp, render.Dash(f.LatestText()))
 	}
 	return t.Flush()
 }

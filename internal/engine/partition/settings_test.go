@@ -23,7 +23,7 @@ func unread() map[string]string {
 		"min.insync.replicas": replication, "unclean.leader.election.enable": replication,
 		"local.retention.bytes": remote, "local.retention.ms": remote, "remote.copy.lag.bytes": remote,
 		"remote.copy.lag.ms": remote, "remote.log.copy.disable": remote, "remote.log.delete.on.disable": remote,
-		"errors.deadletterqueue.group.enable": "it is inactive",
+		"errors.deadletterqueue.group.enable": "share groups read it",
 		"tidemark.storage":                    "it chooses the backend",
 		"tidemark.key.schema.validation":      "the broker checks it",
 		"tidemark.value.schema.validation":    "the broker checks it",

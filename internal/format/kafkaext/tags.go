@@ -70,6 +70,9 @@ const (
 	ShardsTag = 0x544d82
 )
 
+// ShareFailuresTag, in a partition of a DescribeShareGroupOffsets response, has a shareapi.Failures.
+const ShareFailuresTag = 0x544d90
+
 // Empty tagged fields of administrative calls.
 const (
 	// ReleaseTag, in a partition of AlterPartitionReassignments, asks for backend.Reassignment.Release.

@@ -13,7 +13,6 @@ var inactiveRules = []struct {
 	when   func(*Config) bool
 	reason string
 }{
-	{"errors.deadletterqueue.group.enable", func(*Config) bool { return true }, "share groups have no dead-letter queue"},
 	{
 		"segment.index.bytes segment.jitter.ms index.interval.bytes preallocate file.delete.delay.ms flush.* tidemark.flush tidemark.direct.io " +
 			"min.insync.replicas unclean.leader.election.enable *.throttled.replicas",

@@ -57,6 +57,5 @@ func TestASettingThatNothingReadsIsListedAsInactive(t *testing.T) {
 		}
 	}
 	audit(reflect.TypeFor[topicconfig.Config]())
-	require.Equal(t, []string{"ErrorsDeadLetterQueueGroupEnable"}, unread, "use the setting, or list it in inactive.go and here")
-	require.NotEmpty(t, topicconfig.Default().Inactive("errors.deadletterqueue.group.enable"))
+	require.Empty(t, unread, "use the setting, or list it in inactive.go and here")
 }

@@ -71,7 +71,7 @@ func (c *call) apiVersions() (answer, error) {
 			finalizeFeature(resp, "group.version", 1)
 		}
 		if c.server.options.Shares != nil {
-			finalizeFeature(resp, "share.version", 1)
+			finalizeFeature(resp, "share.version", 2)
 		}
 		if c.server.options.Transactions != nil {
 			finalizeFeature(resp, "transaction.version", 2)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/group/coordinator"
 	"github.com/tidemark-io/tidemark/internal/engine/group/sharegroup"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/shareapi"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
@@ -84,10 +85,19 @@ func (c *call) describedShareOffsets(wanted []kmsg.DescribeShareGroupOffsetsRequ
 			key := coordinator.TopicPartition{Topic: rt.Topic, Partition: index}
 			if o, ok := stored[key]; ok && err == nil && shares != nil {
 				p.StartOffset, p.LeaderEpoch, p.Lag = o.Start, o.LeaderEpoch, lags[key]
+				shareFailures(o).Attach(&p.UnknownTags)
 			}
 			out.Partitions = append(out.Partitions, p)
 		}
 		topics = append(topics, out)
 	}
 	return topics
+}
+
+func shareFailures(o sharegroup.Offset) shareapi.Failures {
+	f := shareapi.Failures{Topic: o.Topic, Partition: o.Index, GivenUp: o.GivenUp.Total, Waiting: o.Failed}
+	for _, r := range o.GivenUp.Recent {
+		f.Latest = append(f.Latest, [2]int64{r.First, r.Last})
+	}
+	return f
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/listener/broker"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
+	"github.com/tidemark-io/tidemark/internal/service/group/deadletter"
 	"github.com/tidemark-io/tidemark/internal/service/group/grouphost"
 	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
 )
@@ -202,6 +203,13 @@ func groupKeys() []key {
 			"How often a share group delivers a record before giving it up."),
 		numberKey("group.share.partition.max.record.locks", func(s *Server) *int32 { return &s.Groups.ShareMaxLocks }, 2000, 1,
 			"How many records of a partition a share group may hold at once."),
+		newKey("errors.deadletterqueue.topic.name.prefix", Text, "How the name of a share group's dead-letter topic must begin; empty allows any name.",
+			func(s *Server, text string) error {
+				s.Groups.DeadLetters.Prefix = &text
+				return nil
+			}, func(s *Server) string { return *cmp.Or(s.Groups.DeadLetters.Prefix, new(deadletter.DefaultPrefix)) }, deadletter.DefaultPrefix),
+		boolKey("errors.deadletterqueue.auto.create.topics.enable", func(s *Server) *bool { return &s.Groups.DeadLetters.AutoCreate },
+			"Create a share group's dead-letter topic when the first record needs it."),
 		durationKey("group.min.session.timeout.ms", func(s *Server) *time.Duration { return &s.Groups.MinSessionTimeout },
 			6*time.Second, time.Millisecond, "The shortest session timeout that a member may ask for."),
 		durationKey("group.max.session.timeout.ms", func(s *Server) *time.Duration { return &s.Groups.MaxSessionTimeout },

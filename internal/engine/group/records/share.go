@@ -17,7 +17,10 @@ import (
 //	group     0                                                  epoch int32
 //	member    1 │ id string                                      epoch, previous epoch int32 │ rack, client id, host │ topics
 //	position  2 │ topic id 16 │ partition int32                  next int64 │ leader epoch int32 │ token int32
-//	page      3 │ topic id 16 │ partition int32 │ page int64     array of uvarints: gap before │ length - 1 │ deliveries
+//	page      3 │ topic id 16 │ partition int32 │ page int64     array of uvarints: gap before │ length - 1 │ deliveries + 65536 * failure
+//	given up  4 │ topic id 16 │ partition int32                  total int64 │ array of first, last int64
+//
+// Failures and records of kind 4 exist from meta.LevelRelease0120 on.
 const (
 	typeShare    int16 = 'T'<<8 | 'S'
 	versionShare int16 = 0
@@ -46,10 +49,14 @@ func encodeShare(r coordinator.ShareRecord) (key, value []byte) {
 		return key, appendList(value, v.Topics, appendCompactString)
 	case sharegroup.Position:
 		return key, appendInt32(appendInt32(appendInt64(value, v.Next), v.LeaderEpoch), v.Token)
+	case sharestate.GivenUp:
+		return key, appendList(appendInt64(value, v.Total), v.Recent, func(b []byte, r sharestate.Range) []byte {
+			return appendInt64(appendInt64(b, r.First), r.Last)
+		})
 	case []sharestate.Range:
 		next := r.Page * sharestate.PageSize
 		return key, appendList(value, v, func(b []byte, r sharestate.Range) []byte {
-			for _, n := range [...]int64{r.First - next, r.Last - r.First, int64(r.Deliveries)} {
+			for _, n := range [...]int64{r.First - next, r.Last - r.First, int64(r.Deliveries) | int64(r.Failure)<<16} {
 				b = binary.AppendUvarint(b, uint64(n))
 			}
 			next = r.Last + 1
@@ -65,7 +72,7 @@ func decodeShare(k *reader, value []byte) (coordinator.Record, error) {
 	case sharegroup.GroupKind:
 	case sharegroup.MemberKind:
 		r.Member = k.string()
-	case sharegroup.PositionKind, sharegroup.PageKind:
+	case sharegroup.PositionKind, sharegroup.PageKind, sharegroup.GivenUpKind:
 		copy(r.Partition.Topic[:], k.take(len(r.Partition.Topic)))
 		r.Partition.Index = k.int32()
 		if r.Kind == sharegroup.PageKind {
@@ -90,6 +97,8 @@ func decodeShare(k *reader, value []byte) (coordinator.Record, error) {
 		r.Value = sharegroup.Position{Next: v.int64(), LeaderEpoch: v.int32(), Token: v.int32()}
 	case sharegroup.PageKind:
 		r.Value = v.page(r.Page)
+	case sharegroup.GivenUpKind:
+		r.Value = v.givenUp()
 	}
 	return r, v.end("share group value")
 }
@@ -99,8 +108,17 @@ func (r *reader) page(page int64) (ranges []sharestate.Range) {
 	for range r.count(3) {
 		first := next + int64(r.uvarint())
 		next = first + int64(r.uvarint()) + 1
-		ranges = append(ranges, sharestate.Range{First: first, Last: next - 1, Deliveries: int16(r.uvarint())})
+		outcome := r.uvarint()
+		ranges = append(ranges, sharestate.Range{First: first, Last: next - 1, Deliveries: int16(outcome), Failure: sharestate.Failure(outcome >> 16)})
 	}
 	r.expect(sharestate.State{Next: math.MaxInt64, Pages: map[int64][]sharestate.Range{page: ranges}}.Valid())
 	return ranges
+}
+
+func (r *reader) givenUp() sharestate.GivenUp {
+	g := sharestate.GivenUp{Total: r.int64()}
+	for range r.count(16) {
+		g.Recent = append(g.Recent, sharestate.Range{First: r.int64(), Last: r.int64()})
+	}
+	return g
 }

@@ -27,6 +27,12 @@ func TestShareRecordsKeepTheirBytes(t *testing.T) {
 		"03" + partition + "0000000000000001 = 0000 03 010200 020004": {
 			Kind: sharegroup.PageKind, Partition: id, Page: 1, Value: []sharestate.Range{{First: 1025, Last: 1027}, {First: 1030, Last: 1030, Deliveries: 4}},
 		},
+		"03" + partition + "0000000000000000 = 0000 02 0100848008": {
+			Kind: sharegroup.PageKind, Partition: id, Value: []sharestate.Range{{First: 1, Last: 1, Deliveries: 4, Failure: sharestate.Rejected}},
+		},
+		"04" + partition + "= 0000 0000000000000009 02 0000000000000003 0000000000000004": {
+			Kind: sharegroup.GivenUpKind, Partition: id, Value: sharestate.GivenUp{Total: 9, Recent: []sharestate.Range{{First: 3, Last: 4}}},
+		},
 	} {
 		want := coordinator.ShareRecord{Group: "g", Record: r}
 		key, value, err := Encode(want)

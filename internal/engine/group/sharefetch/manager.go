@@ -20,7 +20,8 @@ type Settings struct {
 	sharepartition.Limits
 	Isolation partition.Isolation
 	// StartAt is where a group without a position starts: partition.Earliest, partition.Latest or a time in ms since 1970.
-	StartAt int64
+	StartAt     int64
+	DeadLetters DeadLetterSettings
 }
 
 // Coordinator reaches the coordinator of a group, on whichever node it is. All methods are safe for concurrent use.
@@ -44,6 +45,8 @@ type Options struct {
 	Log          *slog.Logger
 	// Exhausted is told how many records were given up at the delivery limit.
 	Exhausted func(records int64)
+	// StoreDeadLetters returns the ranges of those first letters that it has made durable: some, unless it fails.
+	StoreDeadLetters func(context.Context, DeadLetters) ([]sharestate.Range, error)
 }
 
 // Manager holds the share sessions of a node. It is safe for concurrent use. Locks are taken in the order session, manager, queue.

@@ -39,22 +39,24 @@ func (c *Commit) Err() error { return c.err }
 // Expedite does nothing, since the write goes through a coordinator.
 func (*Commit) Expedite() {}
 
-// queue is a share-partition during one leader epoch, while sessions use it. Memory changes first; if a write fails, the queue
+// queue is a share-partition during one leader epoch, while sessions or dead letters need it. Memory changes first; if a write fails, the queue
 // stops and its successor starts from what the coordinator has.
 type queue struct {
-	manager *Manager
-	key     queueKey
-	log     *partition.Log
-	epoch   int32
-	ctx     context.Context // its cause is why the queue stopped
-	stop    context.CancelCauseFunc
-	work    chan struct{}
+	manager  *Manager
+	key      queueKey
+	log      *partition.Log
+	epoch    int32
+	ctx      context.Context // its cause is why the queue stopped
+	stop     context.CancelCauseFunc
+	work     chan struct{}
+	warnedAt time.Time // of waiting dead letters; only forward uses it
 
-	mu          sync.Mutex
-	state       *sharepartition.Partition // nil while loading
-	next        *Commit                   // not yet in flight; nil if none is wanted
-	sessions    int
-	recordBytes int64 // of recent records, to size reads
+	mu           sync.Mutex
+	state        *sharepartition.Partition // nil while loading
+	next         *Commit                   // not yet in flight; nil if none is wanted
+	sessions     int
+	isForwarding bool  // dead letters are on their way
+	recordBytes  int64 // of recent records, to size reads
 }
 
 const (
@@ -194,8 +196,10 @@ func (q *queue) startOffset(ctx context.Context, settings Settings, o partition.
 // write stores all changes so far, and stops the queue if that fails or nobody uses it any more.
 func (q *queue) write(token int32) {
 	q.mu.Lock()
-	c, change, exhausted := q.next, q.state.TakeChange(), q.state.Exhausted
-	q.next, q.state.Exhausted = nil, 0
+	givenUp, letters := q.settleFailedLocked()
+	c, change := q.next, q.state.TakeChange()
+	change.GivenUp = givenUp
+	q.next = nil
 	q.mu.Unlock()
 
 	ctx, cancel := context.WithTimeout(q.ctx, coordinatorTimeout)
@@ -203,14 +207,18 @@ func (q *queue) write(token int32) {
 	err := q.manager.o.Coordinator.StoreShare(ctx, q.key.group, q.key.id, token, change)
 	if err != nil {
 		err = q.fail(err)
-	} else if exhausted > 0 {
-		q.manager.o.Exhausted(exhausted)
+	} else {
+		q.reportGivenUp(givenUp)
 	}
 	q.complete(c, err)
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.sessions == 0 && q.next == nil {
+	if err == nil && letters != nil {
+		q.isForwarding = true
+		q.manager.running.Go(func() { q.forward(*letters) })
+	}
+	if q.sessions == 0 && q.next == nil && !q.isForwarding {
 		q.stop(partition.ErrNotLeader)
 	}
 }

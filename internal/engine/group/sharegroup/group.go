@@ -35,13 +35,14 @@ const (
 	MemberKind               // Member
 	PositionKind             // Position
 	PageKind                 // []sharestate.Range
+	GivenUpKind              // sharestate.GivenUp
 )
 
 // Record replaces the earlier one with the same fields other than Value. A nil Value deletes.
 type Record struct {
 	Kind      Kind
 	Member    string             // of MemberKind
-	Partition assignor.Partition // of PositionKind and PageKind
+	Partition assignor.Partition // of PositionKind, PageKind and GivenUpKind
 	Page      int64              // of PageKind
 	Value     any
 }
@@ -70,7 +71,7 @@ func (g *Group) Apply(r Record) {
 		g.epoch, _ = r.Value.(int32)
 	case MemberKind:
 		g.applyMember(r)
-	case PositionKind, PageKind:
+	case PositionKind, PageKind, GivenUpKind:
 		p := g.partitions[r.Partition]
 		if p == nil && r.Value != nil {
 			p = &progress{pages: map[int64][]sharestate.Range{}}
@@ -82,10 +83,16 @@ func (g *Group) Apply(r Record) {
 			p.Position = value
 		case []sharestate.Range:
 			p.pages[r.Page] = value
+		case sharestate.GivenUp:
+			p.givenUp = value
 		default:
-			if p != nil && r.Kind == PositionKind {
+			switch {
+			case p == nil:
+			case r.Kind == PositionKind:
 				g.dropPartition(r.Partition)
-			} else if p != nil {
+			case r.Kind == GivenUpKind:
+				p.givenUp = sharestate.GivenUp{}
+			default:
 				delete(p.pages, r.Page)
 			}
 		}
@@ -114,6 +121,9 @@ func (g *Group) Records() (all []Record) {
 		p := g.partitions[id]
 		for _, page := range slices.Sorted(maps.Keys(p.pages)) {
 			all = append(all, Record{Kind: PageKind, Partition: id, Page: page, Value: p.pages[page]})
+		}
+		if p.givenUp.Total > 0 {
+			all = append(all, Record{Kind: GivenUpKind, Partition: id, Value: p.givenUp})
 		}
 		all = append(all, Record{Kind: PositionKind, Partition: id, Value: p.Position})
 	}

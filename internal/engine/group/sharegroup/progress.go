@@ -19,7 +19,8 @@ type Position struct {
 
 type progress struct {
 	Position
-	pages map[int64][]sharestate.Range // the slices are replaced, never modified
+	pages   map[int64][]sharestate.Range // the slices are replaced, never modified
+	givenUp sharestate.GivenUp
 }
 
 // meetTopic records the partitions of a topic that is new to the group, as having no position yet. share.auto.offset.reset applies
@@ -91,6 +92,9 @@ func (g *Group) Store(id assignor.Partition, token int32, change sharestate.Stat
 	case !change.Valid():
 		return sharestate.ErrInvalid
 	}
+	if len(change.GivenUp) > 0 {
+		g.write(Record{Kind: GivenUpKind, Partition: id, Value: p.givenUp.With(change.GivenUp)})
+	}
 	g.writePages(id, change.Pages, change.Pages)
 	if change.Next != p.Next {
 		g.write(Record{Kind: PositionKind, Partition: id, Value: Position{change.Next, p.LeaderEpoch, token}})
@@ -148,6 +152,9 @@ func (g *Group) deleteState(id assignor.Partition) {
 		for _, page := range slices.Sorted(maps.Keys(p.pages)) {
 			g.write(Record{Kind: PageKind, Partition: id, Page: page})
 		}
+		if p.givenUp.Total > 0 {
+			g.write(Record{Kind: GivenUpKind, Partition: id})
+		}
 		g.write(Record{Kind: PositionKind, Partition: id})
 	}
 }
@@ -183,6 +190,8 @@ type Offset struct {
 	Next        int64 // the first offset that the group has not looked at
 	Unfinished  int64 // how many offsets below Next are unfinished
 	LeaderEpoch int32
+	Failed      int64 // how many of the unfinished wait for the dead-letter topic
+	GivenUp     sharestate.GivenUp
 }
 
 // Offsets returns the position in each existing partition that has one, grouped by topic.
@@ -195,7 +204,7 @@ func (g *Group) Offsets() (all []Offset) {
 		if name, exists := g.host.Catalog.NameOf(id.Topic); exists && p.Next >= 0 {
 			state := g.state(id, p)
 			start, unfinished := state.Progress()
-			all = append(all, Offset{name, id, start, state.Next, unfinished, p.LeaderEpoch})
+			all = append(all, Offset{name, id, start, state.Next, unfinished, p.LeaderEpoch, state.Failed(), p.givenUp})
 		}
 	}
 	return all

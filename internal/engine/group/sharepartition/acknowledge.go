@@ -56,7 +56,11 @@ func (p *Partition) Acknowledge(member string, acks []Ack, now int64) (released 
 				switch a.Types[from] {
 				case Release:
 					released, s.wasReleased = true, true
-					return p.release(s)
+					p.release(s)
+					return false
+				case Reject:
+					s.fail(sharestate.Rejected)
+					return false
 				case Renew:
 					s.until = now + p.Limits.LockMs
 					return false

@@ -29,12 +29,18 @@ var modelLimits = Limits{LockMs: 30, Deliveries: 3, Locks: 20}
 // modelRecord is the state of one offset.
 type modelRecord struct {
 	finished   bool
+	failure    sharestate.Failure
 	owner      string
 	expires    int64
 	deliveries int16
 }
 
-func (r *modelRecord) release() { r.owner, r.finished = "", r.deliveries >= modelLimits.Deliveries }
+func (r *modelRecord) release() {
+	r.owner = ""
+	if r.deliveries >= modelLimits.Deliveries {
+		r.failure = sharestate.Exhausted
+	}
+}
 
 // model runs a partition and its coordinator beside one struct for each offset.
 type model struct {
@@ -109,7 +115,7 @@ func (m *model) fetch(member string) {
 		locked += int64(len(r.owner))
 	}
 	for i, left := 0, limit; i < modelSize && left > 0 && locked < modelLimits.Locks; i++ {
-		if r := &m.live[i]; !r.finished && r.owner == "" && m.due[i/modelBatch] <= m.now && (batch < 0 || batch == i/modelBatch) {
+		if r := &m.live[i]; !r.finished && r.failure == sharestate.NotFailed && r.owner == "" && m.due[i/modelBatch] <= m.now && (batch < 0 || batch == i/modelBatch) {
 			r.owner, r.expires, r.deliveries, batch, left = member, m.now+modelLimits.LockMs, r.deliveries+1, i/modelBatch, left-1
 			want = appendRange(want, sharestate.Range{First: modelStart + int64(i), Last: modelStart + int64(i), Deliveries: r.deliveries})
 		}
@@ -129,6 +135,21 @@ func (m *model) fetch(member string) {
 	require.Equal(m, want, got)
 }
 
+// forward must find exactly the failed records, and finishes them.
+func (m *model) forward() {
+	var want []sharestate.Range
+	for i := range m.live {
+		if r := &m.live[i]; !r.finished && r.failure != sharestate.NotFailed {
+			offset := modelStart + int64(i)
+			want = appendRange(want, sharestate.Range{First: offset, Last: offset, Deliveries: r.deliveries, Failure: r.failure})
+			r.finished = true
+		}
+	}
+	require.Equal(m, want, m.partition.Failed(modelSize))
+	m.partition.FinishFailed(want)
+	require.False(m, m.partition.HasFailed())
+}
+
 func (m *model) acknowledge() {
 	from, member := m.random.IntN(modelSize), "a"
 	for from < modelSize-1 && m.live[from].owner == "" && m.random.IntN(50) > 0 {
@@ -145,6 +166,8 @@ func (m *model) acknowledge() {
 			held = false
 		case kind == Release:
 			r.release()
+		case kind == Reject:
+			r.owner, r.failure = "", sharestate.Rejected
 		case kind == Renew:
 			r.expires = m.now + modelLimits.LockMs
 		default:
@@ -175,6 +198,8 @@ func TestAcceptedRecordsNeverReturnAndOthersAlwaysDoUpToTheirLimit(t *testing.T)
 			case step == 1:
 				m.partition.ReleaseAll(member)
 				m.releaseIf(func(r *modelRecord) bool { return r.owner == member })
+			case step < 4:
+				m.forward()
 			case step < 8:
 				m.commit()
 			case step < 22:

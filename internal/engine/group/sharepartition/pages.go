@@ -43,7 +43,7 @@ func appendSpan(spans []span, s span) []span {
 	if n := len(spans); n > 0 {
 		last := &spans[n-1]
 		isAlike := last.Deliveries == s.Deliveries && last.owner == s.owner && last.until == s.until && last.wasReleased == s.wasReleased
-		if isAlike && last.Last+1 == s.First {
+		if isAlike && last.Failure == s.Failure && last.Last+1 == s.First {
 			last.Last = s.Last
 			return spans
 		}
@@ -99,12 +99,16 @@ func (p *Partition) update(first, last int64, change func(*span) (finished bool)
 
 // add appends a range that lies behind all others.
 func (p *Partition) add(r sharestate.Range) {
+	added := span{Range: r}
+	if r.Failure != sharestate.NotFailed {
+		added.fail(r.Failure)
+	}
 	for index := r.First / sharestate.PageSize; index <= r.Last/sharestate.PageSize; index++ {
 		if n := len(p.pages); n == 0 || p.pages[n-1].index != index {
 			p.pages = append(p.pages, &page{index: index})
 		}
 		g := p.pages[len(p.pages)-1]
-		p.replace(g, appendSpan(append(p.scratch[:0], g.spans...), span{Range: r}.cut(index*sharestate.PageSize, (index+1)*sharestate.PageSize-1)))
+		p.replace(g, appendSpan(append(p.scratch[:0], g.spans...), added.cut(index*sharestate.PageSize, (index+1)*sharestate.PageSize-1)))
 	}
 }
 
@@ -118,6 +122,9 @@ func (p *Partition) replace(g *page, spans []span) {
 		if s.owner != "" {
 			p.locked -= s.Len()
 		}
+		if s.Failure != sharestate.NotFailed {
+			p.failed -= s.Len()
+		}
 	}
 	p.spans += len(spans) - len(g.spans)
 	g.spans, g.expiry, g.due = append(g.spans[:0], spans...), Never, Never
@@ -126,6 +133,9 @@ func (p *Partition) replace(g *page, spans []span) {
 			p.locked, g.expiry = p.locked+s.Len(), min(g.expiry, s.until)
 		} else {
 			g.due = min(g.due, s.until)
+		}
+		if s.Failure != sharestate.NotFailed {
+			p.failed += s.Len()
 		}
 	}
 	p.dirty[g.index] = true

@@ -13,7 +13,7 @@ import (
 // Limits are the settings of a group that apply to each of its partitions.
 type Limits struct {
 	LockMs     int64 // how long a member may hold a record
-	Deliveries int16 // after which an unaccepted record is given up
+	Deliveries int16 // after which an unaccepted record has failed
 	Locks      int64 // records held at once, beyond which no further batch is handed out
 }
 
@@ -24,13 +24,12 @@ const MaxSpans = 250_000
 type Partition struct {
 	// Limits may be changed between calls.
 	Limits Limits
-	// Exhausted counts the records that were given up at the delivery limit.
-	Exhausted int64
 
 	next    int64
 	pages   []*page // in order
 	dirty   map[int64]bool
 	locked  int64
+	failed  int64
 	spans   int
 	scratch []span
 }
@@ -70,7 +69,7 @@ func (p *Partition) TakeChange() sharestate.State {
 }
 
 func appendRange(ranges []sharestate.Range, r sharestate.Range) []sharestate.Range {
-	if n := len(ranges); n > 0 && ranges[n-1].Last+1 == r.First && ranges[n-1].Deliveries == r.Deliveries {
+	if n := len(ranges); n > 0 && ranges[n-1].Last+1 == r.First && ranges[n-1].Deliveries == r.Deliveries && ranges[n-1].Failure == r.Failure {
 		ranges[n-1].Last = r.Last
 		return ranges
 	}
@@ -129,15 +128,15 @@ func (p *Partition) track(last int64) {
 }
 
 // Skip finishes offsets that have nothing to deliver: gaps, markers, aborted and deleted records. Locked ones stay with their
-// member. It reports whether anything changed.
+// member, and failed ones stay too. It reports whether anything changed.
 func (p *Partition) Skip(first, last int64) (changed bool) {
 	if first > last {
 		return false
 	}
 	p.track(first - 1)
 	p.update(first, last, func(s *span) bool {
-		changed = changed || s.owner == ""
-		return s.owner == ""
+		changed = changed || s.isFree()
+		return s.isFree()
 	})
 	changed, p.next = changed || last >= p.next, max(p.next, last+1)
 	return changed
@@ -147,7 +146,7 @@ func (p *Partition) Skip(first, last int64) (changed bool) {
 func (p *Partition) Defer(first, last, due int64) {
 	p.track(last)
 	p.update(first, last, func(s *span) bool {
-		if s.owner == "" {
+		if s.isFree() {
 			s.until = due
 		}
 		return false
@@ -158,7 +157,7 @@ func (p *Partition) Defer(first, last, due int64) {
 func (p *Partition) Acquire(acquired *[]sharestate.Range, member string, first, last, limit, now int64) (n int64) {
 	p.track(last)
 	for s := range p.within(first, last) {
-		if s.owner != "" {
+		if !s.isFree() {
 			continue
 		}
 		n += s.Len()
@@ -168,7 +167,7 @@ func (p *Partition) Acquire(acquired *[]sharestate.Range, member string, first, 
 		}
 	}
 	p.update(first, last, func(s *span) bool {
-		if s.owner == "" {
+		if s.isFree() {
 			s.owner, s.until, s.Deliveries = member, now+p.Limits.LockMs, s.Deliveries+1
 			s.wasReleased = false
 			*acquired = appendRange(*acquired, s.Range)
@@ -182,7 +181,7 @@ func (p *Partition) Acquire(acquired *[]sharestate.Range, member string, first, 
 // that its last delivery is not known to have ended with an acknowledgement.
 func (p *Partition) LastAttempt(first, last int64) (offset int64, mayCrash, ok bool) {
 	for s := range p.within(first, last) {
-		if s.owner == "" && s.Deliveries >= max(2, p.Limits.Deliveries-1) {
+		if s.isFree() && s.Deliveries >= max(2, p.Limits.Deliveries-1) {
 			return s.First, !s.wasReleased, true
 		}
 	}
@@ -196,13 +195,11 @@ func (p *Partition) Holds(member string, now int64) bool {
 }
 
 // release ends a delivery that was not accepted.
-func (p *Partition) release(s *span) (finished bool) {
+func (p *Partition) release(s *span) {
 	s.owner, s.until = "", 0
-	if s.Deliveries < p.Limits.Deliveries {
-		return false
+	if s.Deliveries >= p.Limits.Deliveries {
+		s.fail(sharestate.Exhausted)
 	}
-	p.Exhausted += s.Len()
-	return true
 }
 
 // Expire releases the records whose lock has run out, and reports whether there were any.
@@ -219,7 +216,12 @@ func (p *Partition) releaseIf(expiresBy int64, chosen func(*span) bool) bool {
 	before := p.locked
 	for i := len(p.pages) - 1; i >= 0 && p.locked > 0; i-- { // backwards, because update may remove the page
 		if g := p.pages[i]; g.expiry <= expiresBy {
-			p.update(g.index*sharestate.PageSize, (g.index+1)*sharestate.PageSize-1, func(s *span) bool { return s.owner != "" && chosen(s) && p.release(s) })
+			p.update(g.index*sharestate.PageSize, (g.index+1)*sharestate.PageSize-1, func(s *span) bool {
+				if s.owner != "" && chosen(s) {
+					p.release(s)
+				}
+				return false
+			})
 		}
 	}
 	return p.locked < before

@@ -2,7 +2,10 @@
 // Package sharegroup is the coordinator's state machine, sharepartition the leader's, and sharefetch runs the latter.
 package sharestate
 
-import "errors"
+import (
+	"errors"
+	"slices"
+)
 
 // PageSize is the number of offsets in a page. Page n starts at offset n*PageSize.
 const PageSize = 1024
@@ -11,6 +14,7 @@ const PageSize = 1024
 type Range struct {
 	First, Last int64
 	Deliveries  int16
+	Failure     Failure // they wait for the dead-letter topic, unless it is NotFailed
 }
 
 // Len returns the number of offsets.
@@ -23,6 +27,8 @@ type State struct {
 	Next int64
 	// Pages holds the unfinished offsets below Next, in order, by page. A change has only the pages that it replaces.
 	Pages map[int64][]Range
+	// GivenUp, in a change, are the records that it finishes at the delivery limit without a dead letter.
+	GivenUp []Range
 }
 
 // Valid reports whether every range is in order, inside its page and below Next.
@@ -33,10 +39,13 @@ func (s State) Valid() bool {
 			if r.First <= last || r.Last < r.First || r.Last >= s.Next || r.First/PageSize != page || r.Last/PageSize != page || r.Deliveries < 0 {
 				return false
 			}
+			if r.Failure < NotFailed || r.Failure > Rejected {
+				return false
+			}
 			last = r.Last
 		}
 	}
-	return s.Next >= 0
+	return s.Next >= 0 && !slices.ContainsFunc(s.GivenUp, func(r Range) bool { return r.First < 0 || r.Last < r.First })
 }
 
 // Below returns a copy in which the offsets from end on were never looked at.
@@ -62,6 +71,14 @@ func (s State) Progress() (start, unfinished int64) {
 		}
 	}
 	return start, unfinished
+}
+
+// Failed returns how many records wait for the dead-letter topic.
+func (s State) Failed() (n int64) {
+	for _, ranges := range s.Pages {
+		n += Count(ranges) - Count(WithFailure(ranges, NotFailed))
+	}
+	return n
 }
 
 // Errors that are answered with Kafka's codes.

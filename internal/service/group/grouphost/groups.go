@@ -3,6 +3,7 @@ package grouphost
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
+	"github.com/tidemark-io/tidemark/internal/service/group/deadletter"
 	"github.com/tidemark-io/tidemark/internal/service/group/statetopic"
 )
 
@@ -47,6 +49,7 @@ type GroupConfig struct {
 	ShareLockDuration      time.Duration // [group.share.record.lock.duration.ms, 30 s]
 	ShareDeliveryLimit     int32         // [group.share.delivery.count.limit, 5]
 	ShareMaxLocks          int32         // [group.share.partition.max.record.locks, 2000]
+	DeadLetters            deadletter.Config
 }
 
 func (c GroupConfig) withDefaults() GroupConfig {
@@ -92,7 +95,7 @@ func Open(o Options) *Host {
 		InitialPartitions: c.OffsetsPartitions, Settings: OffsetsSettings(),
 		Leaders: &statetopic.Leaders{Cluster: o.Cluster, Meta: o.Meta}, UnusedKey: unusedKey,
 	}}
-	h.settings = &ConfigStore{Meta: o.Meta, Definitions: append(Definitions(c), shareDefinitions(c)...)}
+	h.settings = &ConfigStore{Meta: o.Meta, Definitions: slices.Concat(Definitions(c), shareDefinitions(c), deadLetterDefinitions(c.DeadLetters, o.Meta))}
 	options := h.topic.RunnerOptions()
 	options.Groups = coordinator.Config{
 		TopicExists:      h.topicExists,

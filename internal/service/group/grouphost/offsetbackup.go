@@ -278,7 +278,7 @@ func (s savedOffsets) missingFrom(replay func(visit func(runner.Entry) error) er
 // positionOf returns a text that the keys of all records of one position share.
 func positionOf(key []byte) string {
 	decoded, _ := records.Decode(key, nil) // the shard reports what cannot be read
-	if r, isShare := decoded.(coordinator.ShareRecord); isShare && r.Kind == sharegroup.PageKind {
+	if r, isShare := decoded.(coordinator.ShareRecord); isShare && r.Kind >= sharegroup.PageKind {
 		key, _, _ = records.Encode(coordinator.ShareRecord{ // it was decoded from the same fields
 			Group: r.Group, Kind: sharegroup.PositionKind, Partition: r.Partition,
 		})

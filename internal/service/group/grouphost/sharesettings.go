@@ -2,6 +2,7 @@ package grouphost
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"regexp"
@@ -13,6 +14,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/group/sharefetch"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/group/deadletter"
 )
 
 const (
@@ -23,6 +26,8 @@ const (
 	shareLocks      = "share.partition.max.record.locks"
 	shareReset      = "share.auto.offset.reset"
 	shareIsolation  = "share.isolation.level"
+	deadLetterTopic = "errors.deadletterqueue.topic.name"
+	deadLetterCopy  = "errors.deadletterqueue.copy.record.enable"
 
 	maxShareMembers = 1000 // the most that Kafka's group.share.max.size may be
 )
@@ -52,6 +57,34 @@ func shareDefinitions(c GroupConfig) []ConfigDefinition {
 			Check: func(value string, _ func(string) string) error {
 				if value != "read_uncommitted" && value != "read_committed" {
 					return fmt.Errorf("%q is not read_uncommitted or read_committed", value)
+				}
+				return nil
+			},
+		},
+	}
+}
+
+func deadLetterDefinitions(c deadletter.Config, log *meta.Log) []ConfigDefinition {
+	return []ConfigDefinition{
+		{
+			Name: deadLetterTopic, Type: topicconfig.String,
+			Doc: "The topic that gets a record for each one that a share group rejects or gives up. Empty is none.",
+			Check: func(value string, _ func(string) string) error {
+				switch {
+				case value == "":
+					return nil
+				case log.View().Level() < meta.LevelRelease0120:
+					return errors.New("every node must run release 0.12.0 or later first")
+				}
+				return c.CheckName(value)
+			},
+		},
+		{
+			Name: deadLetterCopy, Default: "false", Type: topicconfig.Boolean,
+			Doc: "Whether a dead letter has the key and the value of its record.",
+			Check: func(value string, _ func(string) string) error {
+				if !strings.EqualFold(value, "true") && !strings.EqualFold(value, "false") {
+					return fmt.Errorf("%q is not true or false", value)
 				}
 				return nil
 			},
@@ -90,5 +123,7 @@ func (h *Host) ShareSettings(group string) (s sharefetch.Settings) {
 	if h.settings.Value(group, shareIsolation) == "read_committed" {
 		s.Isolation = partition.ReadCommitted
 	}
+	s.DeadLetters.Topic = h.settings.Value(group, deadLetterTopic)
+	s.DeadLetters.CopyRecords = strings.EqualFold(h.settings.Value(group, deadLetterCopy), "true")
 	return s
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/engine/group/sharegroup"
 	"github.com/tidemark-io/tidemark/internal/engine/group/sharestate"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
+	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
 // LoadShare implements sharefetch.Coordinator.
@@ -37,6 +38,9 @@ func (h *Host) LoadShare(ctx context.Context, group string, id assignor.Partitio
 
 // StoreShare implements sharefetch.Coordinator.
 func (h *Host) StoreShare(ctx context.Context, group string, id assignor.Partition, token int32, change sharestate.State) error {
+	if h.config.Meta.View().Level() < meta.LevelRelease0120 {
+		change.GivenUp = nil // only the server's log names them
+	}
 	return h.atCoordinator(ctx, group, coordinator.ShareStore{Partition: id, Token: token, Change: change}, func(node int32) coordinator.ShareAnswer {
 		resp, err := h.config.Request(ctx, node, &kmsg.WriteShareGroupStateRequest{GroupID: group, Topics: []kmsg.WriteShareGroupStateRequestTopic{{
 			TopicID: id.Topic, Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{{
