@@ -45,7 +45,10 @@ func startLoadSubject(ctx context.Context, name string, nodes int, parent string
 		s.subject = &subject{variant: v}
 		return s, s.startCluster(ctx, nodes, dir)
 	}
-	v.settings = map[string]string{noRebalanceDelay: "0"}
+	v.settings = map[string]string{
+		noRebalanceDelay:         "0",
+		"log.cleaner.backoff.ms": "15000", "log.retention.check.interval.ms": "300000", // the defaults, instead of promptUpkeep
+	}
 	if s.subject, err = startWithTLS(ctx, v, dir); err != nil {
 		return s, err
 	}
