@@ -32,6 +32,7 @@ func Broker(registry prometheus.Registerer, log *slog.Logger) backend.Events {
 		blocked = f.counter("producers_blocked_total", "Requests to object topics that filled their producer's window.")
 		panics  = f.counter("panics_total", "Requests whose handling panicked. The connection was closed.")
 	)
+	requests.series.find = requests.find
 	for _, limit := range []string{"max.connections", "max.connections.per.ip"} {
 		refused.WithLabelValues(limit) // an alert cannot see the increase of a series that begins above 0
 	}
@@ -97,14 +98,33 @@ func FetchSessions(registry prometheus.Registerer, cache func() backend.FetchSes
 type requestMetrics struct {
 	done, failed, in, out *prometheus.CounterVec
 	latency               *prometheus.HistogramVec
+	series                seriesCache[requestKind, *requestSeries]
+}
+
+type requestKind struct {
+	api     string
+	version int16
+}
+
+type requestSeries struct {
+	done, in, out prometheus.Counter
+	latency       prometheus.Observer
+}
+
+func (m *requestMetrics) find(k requestKind) *requestSeries {
+	return &requestSeries{
+		done: m.done.WithLabelValues(k.api, strconv.Itoa(int(k.version))),
+		in:   m.in.WithLabelValues(k.api), out: m.out.WithLabelValues(k.api), latency: m.latency.WithLabelValues(k.api),
+	}
 }
 
 // count counts one request. The label values are bounded by the APIs and versions that the server knows.
 func (m *requestMetrics) count(e backend.RequestDone) {
-	m.done.WithLabelValues(e.API, strconv.Itoa(int(e.Version))).Inc()
-	m.in.WithLabelValues(e.API).Add(float64(e.BytesIn))
-	m.out.WithLabelValues(e.API).Add(float64(e.BytesOut))
-	m.latency.WithLabelValues(e.API).Observe(e.Latency.Seconds())
+	s := m.series.of(requestKind{e.API, e.Version})
+	s.done.Inc()
+	s.in.Add(float64(e.BytesIn))
+	s.out.Add(float64(e.BytesOut))
+	s.latency.Observe(e.Latency.Seconds())
 	if e.Err != nil {
 		m.failed.WithLabelValues(e.API).Inc()
 	}

@@ -10,13 +10,14 @@ import (
 func Zones(registry prometheus.Registerer, rack string, next backend.Events) backend.Events {
 	bytes := factory{registry, "kafka"}.counters("zone_bytes_total",
 		"Bytes of produce, consume and replicate traffic, by the peer's zone: same, other or unknown.", "traffic", "zone")
+	series := seriesCache[[2]string, prometheus.Counter]{find: func(labels [2]string) prometheus.Counter { return bytes.WithLabelValues(labels[:]...) }}
 	forward := next.RequestDone
 	next.RequestDone = func(e backend.RequestDone) {
 		if forward != nil {
 			forward(e)
 		}
 		if traffic := trafficOf(e); traffic != "" {
-			bytes.WithLabelValues(traffic, zoneOf(rack, e.Rack)).Add(float64(int64(e.BytesIn) + e.BytesOut))
+			series.of([2]string{traffic, zoneOf(rack, e.Rack)}).Add(float64(int64(e.BytesIn) + e.BytesOut))
 		}
 	}
 	return next
