@@ -1,4 +1,4 @@
-// Package gctune has a large heap with few pointers collected sooner than Go would.
+// Package gctune has a large heap with few pointers collected sooner than Go would, and keeps the start of the heap in huge pages.
 package gctune
 
 import (

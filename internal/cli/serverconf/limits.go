@@ -82,7 +82,7 @@ func MachineLimits(s config.Server) Limits {
 }
 
 // Apply sets the Go runtime's memory limit, unless GOMEMLIMIT has done so, tunes the collector, unless GOGC is
-// set, and logs the limits.
+// set, asks for huge pages, and logs the limits.
 func (l Limits) Apply(s config.Server, logger *slog.Logger) {
 	if goLimit := goMemoryLimit(); goLimit == 0 && l.Memory > 0 {
 		debug.SetMemoryLimit(l.Memory)
@@ -92,6 +92,7 @@ func (l Limits) Apply(s config.Server, logger *slog.Logger) {
 	if os.Getenv("GOGC") == "" {
 		gctune.Start()
 	}
+	gctune.UseHugePages()
 	logger.Info("limits", "memory", l.Memory, "open files", l.openFiles, "connections", l.connections,
 		"request bytes", l.requestBytes)
 	l.sql.report(s.SQL, logger)

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package gctune
+
+// UseHugePages does nothing outside Linux.
+func UseHugePages() {}
