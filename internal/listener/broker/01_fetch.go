@@ -43,7 +43,7 @@ import (
 // and never REQUEST_TIMED_OUT, which consumers do not expect here.
 func fetchAPI() api {
 	return api{
-		key: 1, name: "Fetch", min: 4, max: 18, served: 4, flexible: 12,
+		key: fetchKey, name: "Fetch", min: 4, max: 18, served: 4, flexible: 12,
 		shape: shape{
 			fixed(4).until(14),                          // replica id
 			fixed(4 + 4 + 4 + 1), fixed(4 + 4).since(7), // max wait, min bytes, max bytes, isolation; session id and epoch
@@ -57,6 +57,8 @@ func fetchAPI() api {
 		handle: decodingAliased(kmsg.NewPtrFetchRequest, (*call).fetch),
 	}
 }
+
+const fetchKey = 1
 
 // noEpoch and the -1 of offsets stand for "unknown" on the wire.
 const noEpoch int32 = -1
@@ -262,13 +264,16 @@ func (f *fetchAnswer) write(w *answerWriter) error {
 	}
 	ready := f.readAll()
 	if !ready && f.mayWait && f.code == codeNone {
-		f.park(w)
+		waitErr := f.park(w)
 		f.release()
 		if err := f.client.CheckRevoked(); err != nil {
 			return &hangUp{backend.ClosedUnauthenticated, err}
 		}
 		f.sortItems()
 		f.authorize(f.items) // ACLs may have changed during the wait
+		if waitErr != nil {
+			return waitErr
+		}
 		f.readAll()
 	}
 	if w.ctx.Err() != nil {

@@ -159,7 +159,7 @@ func (f *shareFetchAnswer) releaseBuffer() {
 func (f *shareFetchAnswer) collect(w *answerWriter) {
 	waker, watched := w.takeWaker(), map[*partition.Log]bool{}
 	defer func() {
-		w.stopTimer()
+		w.alarm.stop()
 		for log := range watched {
 			log.Unwatch(waker)
 		}
@@ -183,7 +183,7 @@ func (f *shareFetchAnswer) collect(w *answerWriter) {
 		f.releaseBuffer()
 		select {
 		case <-waker.C():
-		case <-w.startTimer(time.Now().Add(f.fetch.Wait)):
+		case <-w.alarm.start(time.Now().Add(f.fetch.Wait)):
 		case <-w.hurry:
 		}
 	}

@@ -46,19 +46,20 @@ func (a *frameAnswer) write(w *answerWriter) error {
 	return err
 }
 
-// answerWriter writes answers to the client. It belongs to the writer goroutine of a connection.
+// answerWriter writes answers to the client. One goroutine of a connection uses it at a time.
 type answerWriter struct {
 	server *Server
 	ctx    context.Context // ends when the connection is gone
 	hurry  <-chan struct{} // closed when the connection stops reading requests: waits for other clients end
 	nc     net.Conn
-	sink   io.Writer   // nc, with a deadline that moves with progress
-	timer  *time.Timer // the one timer of this connection's waits
+	sink   io.Writer // nc, with a deadline that moves with progress
+	alarm  alarm     // the one timer of this connection's waits
 	waker  *partition.Waker
 	buf    []byte // for frames that are encoded here
 	sent   int64  // bytes of the current answer
 
 	throttle *throttle // of the current answer
+	yieldAt  time.Time // when a parked fetch returns errWaitsLonger; zero is never
 }
 
 // sendChunk is how much is written under one deadline.
@@ -101,23 +102,6 @@ func (w *answerWriter) keep(buf []byte) {
 	}
 }
 
-// startTimer arms the connection's timer. A deadline that has passed fires at once.
-func (w *answerWriter) startTimer(deadline time.Time) <-chan time.Time {
-	d := max(time.Until(deadline), 0)
-	if w.timer == nil {
-		w.timer = time.NewTimer(d)
-	} else {
-		w.timer.Reset(d)
-	}
-	return w.timer.C
-}
-
-func (w *answerWriter) stopTimer() {
-	if w.timer != nil {
-		w.timer.Stop()
-	}
-}
-
 // progressWriter restarts the timeout whenever a client takes part of a response, so that a slow link is no fault, but a
 // client that takes nothing is.
 type progressWriter struct {
@@ -154,7 +138,7 @@ func newSink(nc net.Conn, timeout time.Duration) io.Writer {
 		nc = plain.Socket()
 	}
 	w := progressWriter{nc, timeout}
-	tcp, ok := nc.(*net.TCPConn)
+	tcp, ok := nc.(syscall.Conn)
 	if !ok {
 		return &w
 	}

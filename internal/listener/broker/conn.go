@@ -25,6 +25,9 @@ import (
 // only later requests of its own connection. The queue is bounded in requests and in bytes; when it is full the reader
 // stops, and with it, through TCP, the client.
 //
+// Waking the writer usually wakes a thread too. So while the writer has nothing to do, the reader itself answers the fetches of a busy
+// consumer; see [conn.answerDirectly].
+//
 // A connection always ends in the same way, whatever the cause: the reader stops; parked answers hurry; the writer drains
 // the queue, as far as the client still reads; the socket is closed.
 type conn struct {
@@ -57,6 +60,9 @@ type conn struct {
 	window    window
 
 	forwarding forwarding // the reader's
+
+	writer *answerWriter // the writer's, and the reader's while no answer is waiting
+	isBusy atomic.Bool   // the last fetch was answered within directWait
 
 	queue   chan *outgoing // closed by the reader
 	written chan struct{}  // has a value after the writer has finished an answer
@@ -117,6 +123,10 @@ func (c *conn) serve() backend.ConnectionClosed {
 	c.server.events.ConnectionOpened(c.info)
 	var writer sync.WaitGroup
 	if c.secure() {
+		c.writer = &answerWriter{
+			server: c.server, ctx: c.ctx, hurry: c.reading.Done(), nc: c.nc,
+			sink: newSink(c.stream, c.server.options.ResponseWriteTimeout),
+		}
 		writer.Go(c.writeAnswers)
 		c.readRequests()
 	}
@@ -196,18 +206,10 @@ func (c *conn) hangUp() {
 
 // writeAnswers is the writer goroutine.
 func (c *conn) writeAnswers() {
-	w := &answerWriter{
-		server: c.server,
-		ctx:    c.ctx,
-		hurry:  c.reading.Done(),
-		nc:     c.nc,
-		sink:   newSink(c.stream, c.server.options.ResponseWriteTimeout),
-	}
-	defer w.stopTimer()
+	defer c.writer.alarm.close()
 	for out := range c.queue {
-		c.writeAnswer(w, out)
+		c.reportAnswer(out, c.writeAnswer(out))
 		c.weight.Add(-out.weight)
-		c.active.Store(int64(time.Since(c.opened)))
 		c.waiting.Add(-1)
 		select {
 		case c.written <- struct{}{}:
@@ -216,22 +218,54 @@ func (c *conn) writeAnswers() {
 	}
 }
 
-// writeAnswer completes and writes one answer, or drops it when the connection was abandoned.
-func (c *conn) writeAnswer(w *answerWriter, out *outgoing) {
-	w.sent, w.throttle = 0, out.throttle
-	err := c.ctx.Err()
-	if err == nil {
-		err = c.guard(&out.done, func() error { return out.answer.write(w) })
+// directWait is for how long the reader waits for the records of a fetch. Meanwhile it notices neither a further request nor the
+// client's end.
+const directWait = 100 * time.Millisecond
+
+// errWaitsLonger ends an answer's wait at [answerWriter.yieldAt]. The answer has sent nothing, and is written again.
+var errWaitsLonger = errors.New("the answer waits longer")
+
+// answerDirectly lets the reader complete and write the answer to a fetch. It reports false if that is left to the writer.
+func (c *conn) answerDirectly(out *outgoing) bool {
+	if out.done.Key != fetchKey || !c.isBusy.Load() || c.waiting.Load() > 0 || c.in.Buffered() > 0 {
+		return false
 	}
+	c.waiting.Add(1)
+	defer c.waiting.Add(-1)
+	c.writer.yieldAt = out.arrived.Add(directWait)
+	err := c.writeAnswer(out)
+	c.writer.yieldAt = time.Time{}
+	if errors.Is(err, errWaitsLonger) {
+		return false
+	}
+	c.reportAnswer(out, err)
+	return true
+}
+
+// writeAnswer completes and writes one answer, or drops it when the connection was abandoned.
+func (c *conn) writeAnswer(out *outgoing) error {
+	c.writer.sent, c.writer.throttle = 0, out.throttle
+	if err := c.ctx.Err(); err != nil {
+		return err
+	}
+	return c.guard(&out.done, func() error { return out.answer.write(c.writer) })
+}
+
+// reportAnswer follows writeAnswer, and ends the connection if that has failed.
+func (c *conn) reportAnswer(out *outgoing, err error) {
 	if err != nil {
 		c.end(writeFailure(err), err)
 		c.hangUp()
 	}
-	if w.sent > 0 && out.done.Key != apiVersionsKey {
+	if c.writer.sent > 0 && out.done.Key != apiVersionsKey {
 		c.served.Store(true)
 	}
-	out.done.BytesOut = w.sent
+	out.done.BytesOut = c.writer.sent
 	out.done.Latency = time.Since(out.arrived)
+	c.active.Store(int64(out.arrived.Sub(c.opened) + out.done.Latency))
+	if out.done.Key == fetchKey {
+		c.isBusy.Store(out.done.Latency < directWait)
+	}
 	out.done.Err = err
 	out.details.tell(&out.done)
 	c.server.events.RequestDone(out.done)

@@ -167,7 +167,7 @@ func (c *conn) reportRefused(h requestHeader, a *api, size int64, why error) err
 	return c.endWith(backend.ClosedRefused, why)
 }
 
-// serveRequest reads the frame of a request, executes it and queues its answer.
+// serveRequest reads the frame of a request, executes it and writes or queues its answer.
 func (c *conn) serveRequest(a *api, size int) error {
 	out, err := c.readAndExecute(a, size)
 	if err != nil {
@@ -177,6 +177,9 @@ func (c *conn) serveRequest(a *api, size int) error {
 		out.done.Latency = time.Since(out.arrived)
 		out.details.tell(&out.done)
 		c.server.events.RequestDone(out.done)
+		return nil
+	}
+	if c.answerDirectly(out) {
 		return nil
 	}
 	return c.enqueue(out)
@@ -307,9 +310,8 @@ func (c *conn) enqueue(out *outgoing) error {
 	c.waiting.Add(1)
 	out.weight = int64(out.answer.weight())
 	c.weight.Add(out.weight)
-	select {
-	case c.queue <- out:
-	case <-c.ctx.Done():
+	c.queue <- out // the writer empties the queue also when the connection is gone
+	if c.ctx.Err() != nil {
 		return errEnded
 	}
 	for c.weight.Load() > int64(c.server.options.QueuedMaxResponseBytes) {

@@ -118,7 +118,8 @@ func (f *fetchAnswer) release() {
 
 // park waits until min bytes can be read, a partition has other news, max wait is over, or the connection stops reading
 // requests. It starts no goroutine: a session is told of its logs' changes, and a fetch without one registers one waker on all logs.
-func (f *fetchAnswer) park(w *answerWriter) {
+// Its only error is errWaitsLonger.
+func (f *fetchAnswer) park(w *answerWriter) error {
 	changed := f.changed
 	if f.session == nil {
 		waker := w.takeWaker()
@@ -136,25 +137,28 @@ func (f *fetchAnswer) park(w *answerWriter) {
 			}
 		}()
 	}
-	expired := w.startTimer(f.deadline)
-	defer w.stopTimer()
+	deadline, atDeadline := f.deadline, error(nil)
+	if !w.yieldAt.IsZero() && w.yieldAt.Before(deadline) {
+		deadline, atDeadline = w.yieldAt, errWaitsLonger
+	}
+	expired := w.alarm.start(deadline)
+	defer w.alarm.stop()
 	for stale := false; !f.enough(); {
 		if !stale && f.followerIsStale() {
-			stale, expired = true, w.startTimer(time.Now().Add(watermarkDelay))
+			stale, expired, atDeadline = true, w.alarm.start(time.Now().Add(watermarkDelay)), nil
 		}
 		select {
 		case <-changed:
 			if f.session != nil && !f.collect(w.server) {
-				return
+				return nil
 			}
 		case <-expired:
-			return
-		case <-w.hurry:
-			return
-		case <-w.ctx.Done():
-			return
+			return atDeadline
+		case <-w.hurry: // also when the connection is gone
+			return nil
 		}
 	}
+	return nil
 }
 
 // takeWaker returns the connection's waker, registered with no log.

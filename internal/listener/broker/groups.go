@@ -61,10 +61,10 @@ func (a asked) await(w *answerWriter, deadline time.Time, parked bool) (coordina
 		return a.call.Answer(), nil
 	default:
 	}
-	var expired <-chan time.Time
+	var expired <-chan struct{}
 	if !deadline.IsZero() {
-		expired = w.startTimer(deadline)
-		defer w.stopTimer()
+		expired = w.alarm.start(deadline)
+		defer w.alarm.stop()
 	}
 	var hurry <-chan struct{}
 	if parked {

@@ -45,11 +45,18 @@ func (in *intake) used() (held int64, waiting int) {
 // growTo raises a share to n units, and waits until there is room or ctx ends.
 func (s *share) growTo(ctx context.Context, n int64) error {
 	in := s.intake
-	w := &intakeWaiter{share: s, n: n - s.held, granted: make(chan struct{})}
-	if w.n <= 0 {
+	more := n - s.held
+	if more <= 0 {
 		return nil
 	}
 	in.mu.Lock()
+	if len(in.begun)+len(in.fresh) == 0 && in.held+more <= in.capacity {
+		s.held += more
+		in.held += more
+		in.mu.Unlock()
+		return nil
+	}
+	w := &intakeWaiter{share: s, n: more, granted: make(chan struct{})}
 	if s.held > 0 {
 		in.begun = append(in.begun, w)
 	} else {
@@ -78,6 +85,9 @@ func (in *intake) abandon(w *intakeWaiter) {
 
 // release frees all that a share holds.
 func (s *share) release() {
+	if s.held == 0 { // only a share that has begun can be the overdraw
+		return
+	}
 	in := s.intake
 	in.mu.Lock()
 	defer in.mu.Unlock()

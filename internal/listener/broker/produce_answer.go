@@ -134,8 +134,8 @@ func (w *answerWriter) awaitAppend(a *partition.Append, deadline time.Time) erro
 		return a.Err()
 	default:
 	}
-	expired := w.startTimer(deadline)
-	defer w.stopTimer()
+	expired := w.alarm.start(deadline)
+	defer w.alarm.stop()
 	select {
 	case <-a.Done():
 		return a.Err()

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/base/lazymem"
+	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/base/overdraft"
 	"github.com/tidemark-io/tidemark/internal/base/poison"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
@@ -131,7 +132,7 @@ func (s *Server) Serve(l net.Listener, gate Gate) error {
 		nc, err := l.Accept()
 		if err == nil {
 			failures = 0
-			s.accept(nc, l.Addr(), gate)
+			s.accept(network.ForRequests(nc), l.Addr(), gate)
 			continue
 		}
 		if s.isStopped() {

@@ -95,8 +95,12 @@ func (s *Service) Dial(ctx context.Context, node int32, address string) (net.Con
 		return nil, fmt.Errorf("node %d has published no key: it is still starting, or has no secured listener", node)
 	}
 	nc, err := network.Dial(ctx, "tcp", address)
-	if err != nil || plaintext {
-		return nc, err
+	if err != nil {
+		return nil, err
+	}
+	nc = network.ForRequests(nc)
+	if plaintext {
+		return nc, nil
 	}
 	config := s.nodeTLSConfig(node)
 	config.ServerName, _, _ = net.SplitHostPort(address) // for proxies that route by SNI
