@@ -108,6 +108,9 @@ func (s *loadSubject) createTopic(ctx context.Context, topic string, partitions 
 	if err := createReplicatedTopic(ctx, s.variant, topic, partitions, len(s.pids)); err != nil {
 		return err
 	}
+	if err := s.awaitLeaders(ctx, topic, partitions); err != nil {
+		return err
+	}
 	const interval, idleShare, tries = 100 * time.Millisecond, 5, 30
 	for range tries {
 		used, err := s.usageDuring(func() error { return pause(ctx, interval) })
@@ -120,6 +123,19 @@ func (s *loadSubject) createTopic(ctx context.Context, topic string, partitions 
 	}
 	syscall.Sync()
 	return nil
+}
+
+// awaitLeaders waits until every partition is served. Kafka answers the creation of a topic before that, and if it then refuses a
+// producer's first batch and takes the second, Java's client repeats the first until its timeout.
+func (s *loadSubject) awaitLeaders(ctx context.Context, topic string, partitions int) error {
+	return await(ctx, "the leaders of "+topic, func() (areServed bool, err error) {
+		err = administer(s.variant, func(admin *kadm.Client) error {
+			ends, err := admin.ListEndOffsets(ctx, topic)
+			areServed = err == nil && ends.Error() == nil && len(ends[topic]) == partitions
+			return nil
+		})
+		return areServed, err
+	})
 }
 
 // usage is what the nodes of a server have used during some time.
