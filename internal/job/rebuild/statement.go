@@ -67,7 +67,7 @@ func (s *Service) RunStatement(ctx context.Context, st Statement) error {
 		return err
 	}
 	if err != nil {
-		return cmp.Or(cause, err)
+		return cmp.Or(context.Cause(waiting), cause, err) // a start that was cut off would say that its outcome is unknown
 	}
 	s.noteGarbage(r)
 	s.o.Catalog.AnnounceChanges()
