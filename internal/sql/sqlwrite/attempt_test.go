@@ -93,7 +93,7 @@ func TestAStatementThatLacksMemoryUnderItsLockFreesThatWhileItWaits(t *testing.T
 		require.NoError(t, memory.Acquire(r.ctx, 1))
 		update := Parse("update t set note = '"+strings.Repeat("x", 2*smallRowsBytes)+"' where id = 1", true)
 		result := r.startAfterConflict(noWorker{}, func(ctx context.Context, a *Attempt) error {
-			_, err := update.insertion.changeByKey(ctx, a, r.session, [][]pgtypes.Value{nil})
+			_, err := update.constants.changeByKey(ctx, a, r.session, [][]pgtypes.Value{nil})
 			return err
 		})
 		require.False(t, r.isLocked())

@@ -35,17 +35,17 @@ func (k *byKey) conditionColumns() int {
 
 var errNotByKey = invalid("without a SQL worker, UPDATE, DELETE and ON CONFLICT need a primary key, all of whose columns they name")
 
-func (i *insertion) changeByKey(ctx context.Context, a *Attempt, session Session, sets [][]pgtypes.Value) ([]int64, error) {
+func (cw *constantWrite) changeByKey(ctx context.Context, a *Attempt, session Session, sets [][]pgtypes.Value) ([]int64, error) {
 	s := a.service
-	t, columns, err := i.into.find(ctx, s, session)
+	t, columns, err := cw.into.find(ctx, s, session)
 	if err != nil {
-		return nil, i.decline(err)
+		return nil, cw.decline(err)
 	}
-	assigned, err := i.byKey.check(t, columns)
+	assigned, err := cw.byKey.check(t, columns)
 	if err != nil {
-		return nil, i.decline(err)
+		return nil, cw.decline(err)
 	}
-	if i.byKey.deletes || len(assigned) > 0 {
+	if cw.byKey.deletes || len(assigned) > 0 {
 		if err := s.authorizeRemoval(ctx, t); err != nil {
 			return nil, err
 		}
@@ -55,10 +55,10 @@ func (i *insertion) changeByKey(ctx context.Context, a *Attempt, session Session
 		return nil, err
 	}
 	defer w.close()
-	c := &keyedChange{byKey: i.byKey, write: w, assignedColumns: assigned, states: map[string]*keyState{}}
-	given, err := c.survey(func(visit func(arrow.RecordBatch) error) error { return i.eachGiven(t, columns, session, sets, visit) })
+	c := &keyedChange{byKey: cw.byKey, write: w, assignedColumns: assigned, states: map[string]*keyState{}}
+	given, err := c.survey(func(visit func(arrow.RecordBatch) error) error { return cw.eachGiven(t, columns, session, sets, visit) })
 	if err != nil {
-		return nil, i.refuseOrDecline(err, noRowChanged)
+		return nil, cw.refuseOrDecline(err, noRowChanged)
 	}
 	counts, err := c.run(given, session, len(sets))
 	if err != nil && !MayHaveChanged(err) {
@@ -88,13 +88,13 @@ func (k *byKey) check(t *tablecatalog.Table, given []arrow.Field) (assigned []st
 }
 
 // eachGiven visits the statement's values as rows of a table, a batch at a time. Unless it inserts them, their other columns mean nothing.
-func (i *insertion) eachGiven(
+func (cw *constantWrite) eachGiven(
 	t *tablecatalog.Table, columns []arrow.Field, session Session, sets [][]pgtypes.Value, visit func(arrow.RecordBatch) error,
 ) error {
 	schema := t.Newest().Schema
 	take := func(values arrow.RecordBatch) error {
 		converter, err := arrowcast.Retype(values.Schema(), arrowcast.Subset(schema, values.Schema()))
-		if i.byKey.inserts {
+		if cw.byKey.inserts {
 			converter, err = newRowConverter(values.Schema(), t, schema)
 		}
 		if err != nil {
@@ -106,7 +106,7 @@ func (i *insertion) eachGiven(
 		}
 		return visit(arrowcast.Pad(rows, schema))
 	}
-	last, err := i.convert(columns, session, sets, take)
+	last, err := cw.convert(columns, session, sets, take)
 	if err != nil || last.NumRows() == 0 {
 		return err
 	}

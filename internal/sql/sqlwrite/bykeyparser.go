@@ -69,15 +69,15 @@ func keyedStatement(p *parser, command string, table tableName, k *byKey, assign
 	if p.err != nil {
 		return nil
 	}
-	i := &insertion{into: destination{table: table, columns: slices.Concat(k.key, k.assigned)}, isPostgres: p.isPostgres, byKey: k}
-	i.rows = func(yield func([]constant) bool) {
+	cw := &constantWrite{into: destination{table: table, columns: slices.Concat(k.key, k.assigned)}, isPostgres: p.isPostgres, byKey: k}
+	cw.rows = func(yield func([]constant) bool) {
 		for _, key := range keys {
 			if !yield(slices.Concat(key, assigned)) {
 				return
 			}
 		}
 	}
-	d := &Direct{Command: command, insertion: i}
+	d := &Direct{Command: command, constants: cw}
 	for _, c := range slices.Concat(slices.Concat(keys...), assigned) {
 		d.Parameters = max(d.Parameters, c.parameter)
 	}

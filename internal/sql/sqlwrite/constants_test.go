@@ -25,7 +25,7 @@ func inserted(t *testing.T, columnType, constant string, isPostgres bool, parame
 	require.NotNil(t, d, constant)
 	zone, err := time.LoadLocation("Etc/GMT-2")
 	require.NoError(t, err)
-	rows, err := d.insertion.convertOnce(columns, Session{Zone: zone, Parameters: parameters}, nil)
+	rows, err := d.constants.convertOnce(columns, Session{Zone: zone, Parameters: parameters}, nil)
 	result := forDuckDB
 	if _, isFinal := errors.AsType[refusedConstant](err); isFinal {
 		result = refused
@@ -176,7 +176,7 @@ func TestAParameterIsConvertedFromItsOwnType(t *testing.T) {
 func TestARepeatedParameterCannotMakeRowsOfAnySize(t *testing.T) {
 	columns := []arrow.Field{{Name: "a", Type: arrow.BinaryTypes.String}, {Name: "b", Type: arrow.BinaryTypes.String}}
 	large := pgtypes.Value{Text: strings.Repeat("x", 9<<20)}
-	_, err := Parse("insert into t values ($1, $1)", true).insertion.convertOnce(columns, Session{Parameters: []pgtypes.Value{large}}, nil)
+	_, err := Parse("insert into t values ($1, $1)", true).constants.convertOnce(columns, Session{Parameters: []pgtypes.Value{large}}, nil)
 	require.Equal(t, "54000", codeOf(err))
 }
 
@@ -184,7 +184,7 @@ func TestAnInsertPassesOnEachBatchBeforeItConvertsMoreRows(t *testing.T) {
 	columns := []arrow.Field{{Name: "a", Type: arrow.BinaryTypes.String}}
 	session := Session{Parameters: []pgtypes.Value{{Text: strings.Repeat("x", 1<<20)}}}
 	var taken []int64
-	_, err := Parse("insert into t values ($1), ($1), ($1), ($1), (null)", true).insertion.convertOnce(columns, session, func(rows arrow.RecordBatch) error {
+	_, err := Parse("insert into t values ($1), ($1), ($1), ($1), (null)", true).constants.convertOnce(columns, session, func(rows arrow.RecordBatch) error {
 		taken = append(taken, rows.NumRows())
 		return nil
 	})
@@ -192,6 +192,6 @@ func TestAnInsertPassesOnEachBatchBeforeItConvertsMoreRows(t *testing.T) {
 	require.Equal(t, []int64{2, 2}, taken)
 }
 
-func (i *insertion) convertOnce(columns []arrow.Field, session Session, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
-	return i.convert(columns, session, [][]pgtypes.Value{session.Parameters}, take)
+func (cw *constantWrite) convertOnce(columns []arrow.Field, session Session, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
+	return cw.convert(columns, session, [][]pgtypes.Value{session.Parameters}, take)
 }

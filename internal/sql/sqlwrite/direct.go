@@ -50,7 +50,7 @@ type Direct struct {
 	movesRows bool
 
 	// One of these is set.
-	insertion  *insertion
+	constants  *constantWrite
 	definition definition
 	err        error
 }
@@ -66,7 +66,7 @@ func Parse(text string, isPostgres bool) *Direct {
 	}
 	p := newParser(text, isPostgres)
 	if p.take("insert", "into") {
-		return parseInsertion(&p)
+		return parseInsert(&p)
 	}
 	if p.take("update") {
 		return parseKeyedUpdate(&p)
@@ -162,7 +162,7 @@ func (s *Service) Run(ctx context.Context, d *Direct, session Session) (rows int
 	switch {
 	case d.err != nil:
 		return 0, d.err
-	case d.insertion != nil:
+	case d.constants != nil:
 		counts, err := s.RunBatch(ctx, d, session, [][]pgtypes.Value{session.Parameters})
 		if err != nil {
 			return 0, err
@@ -177,12 +177,12 @@ func (s *Service) Run(ctx context.Context, d *Direct, session Session) (rows int
 }
 
 // ChangesRows reports whether [Service.RunBatch] takes the statement.
-func (d *Direct) ChangesRows() bool { return d != nil && d.insertion != nil }
+func (d *Direct) ChangesRows() bool { return d != nil && d.constants != nil }
 
 // RunBatch is [Service.Run] for a statement that runs once for each set of parameters, in their order. It makes all those changes
 // or none, and returns the number of rows for each set.
 func (s *Service) RunBatch(ctx context.Context, d *Direct, session Session, sets [][]pgtypes.Value) ([]int64, error) {
-	return d.insertion.run(ctx, s, session, sets)
+	return d.constants.run(ctx, s, session, sets)
 }
 
 // definitionTimeout leaves time to drop a schema with thousands of tables.

@@ -49,8 +49,8 @@ func (d destination) find(ctx context.Context, s *Service, session Session) (*ta
 	return t, columns, err
 }
 
-// insertion is a statement whose values are constants: an INSERT, or an UPDATE or DELETE by key.
-type insertion struct {
+// constantWrite is a statement whose values are constants: an INSERT, or an UPDATE or DELETE by key.
+type constantWrite struct {
 	into destination
 	// rows has a value for each column of into. Each is valid until the next.
 	rows       iter.Seq[[]constant]
@@ -62,28 +62,28 @@ type insertion struct {
 
 var errDefaultValue = unsupported("tables apply no defaults; give a value or NULL in place of DEFAULT")
 
-// parseInsertion returns nil for any other INSERT.
-func parseInsertion(p *parser) *Direct {
-	i := &insertion{into: p.destination(), isPostgres: p.isPostgres}
+// parseInsert returns nil for any other INSERT.
+func parseInsert(p *parser) *Direct {
+	cw := &constantWrite{into: p.destination(), isPostgres: p.isPostgres}
 	p.take("overriding", "system", "value") // which is all that a table does with an identity
 	if p.is("default") {
 		p.fail(errDefaultValue)
 	}
 	p.expect("values")
 	values := *p
-	i.isLong = len(values.rest) > filter.MaxBytes
-	i.rows = func(yield func([]constant) bool) {
+	cw.isLong = len(values.rest) > filter.MaxBytes
+	cw.rows = func(yield func([]constant) bool) {
 		from := values
 		from.rows()(yield)
 	}
-	d := &Direct{Command: Insert, insertion: i}
+	d := &Direct{Command: Insert, constants: cw}
 	for row := range p.rows() {
 		for _, c := range row {
 			d.Parameters = max(d.Parameters, c.parameter)
 		}
 	}
 	if p.take("on", "conflict") {
-		i.byKey = parseConflict(p)
+		cw.byKey = parseConflict(p)
 	}
 	p.end()
 	if errors.Is(p.err, errDefaultValue) { // which a worker would refuse too, without the reason
@@ -112,11 +112,11 @@ func (p *parser) rows() iter.Seq[[]constant] {
 }
 
 // decline leaves a statement to a worker, unless that cannot help.
-func (i *insertion) decline(err error) error {
-	if coded, ok := errors.AsType[codedError](err); ok && coded.code == sqlrows.NotNullViolation && !i.byKey.selectsRows() {
+func (cw *constantWrite) decline(err error) error {
+	if coded, ok := errors.AsType[codedError](err); ok && coded.code == sqlrows.NotNullViolation && !cw.byKey.selectsRows() {
 		return err
 	}
-	if !i.isLong && (isMissing(err) || tableservice.KindOf(err) == tableservice.Invalid) {
+	if !cw.isLong && (isMissing(err) || tableservice.KindOf(err) == tableservice.Invalid) {
 		return &DeclinedError{Reason: err}
 	}
 	return err
@@ -127,22 +127,22 @@ type refusedConstant struct{ error }
 
 func (e refusedConstant) Unwrap() error { return e.error }
 
-// refuseOrDecline takes an error of [insertion.convert], and says that nothing was changed.
-func (i *insertion) refuseOrDecline(err error, outcome string) error {
+// refuseOrDecline takes an error of [constantWrite.convert], and says that nothing was changed.
+func (cw *constantWrite) refuseOrDecline(err error, outcome string) error {
 	if _, isFinal := errors.AsType[refusedConstant](err); isFinal {
 		return failure(err, outcome, false)
 	}
-	return i.decline(failure(err, outcome, false))
+	return cw.decline(failure(err, outcome, false))
 }
 
 // run returns the number of rows for each set of parameters.
-func (i *insertion) run(ctx context.Context, s *Service, session Session, sets [][]pgtypes.Value) (counts []int64, err error) {
+func (cw *constantWrite) run(ctx context.Context, s *Service, session Session, sets [][]pgtypes.Value) (counts []int64, err error) {
 	err = s.Retry(ctx, noWorker{}, func(ctx context.Context, a *Attempt) (err error) {
-		if i.byKey != nil {
-			counts, err = i.changeByKey(ctx, a, session, sets)
+		if cw.byKey != nil {
+			counts, err = cw.changeByKey(ctx, a, session, sets)
 			return err
 		}
-		rows, err := i.insert(ctx, a, session, sets)
+		rows, err := cw.insert(ctx, a, session, sets)
 		counts = slices.Repeat([]int64{rows / int64(len(sets))}, len(sets))
 		return err
 	})
@@ -150,11 +150,11 @@ func (i *insertion) run(ctx context.Context, s *Service, session Session, sets [
 }
 
 // insert checks all rows first, since a worker may have to take the statement. It holds one batch at a time, so it converts the rows twice if they fill several.
-func (i *insertion) insert(ctx context.Context, a *Attempt, session Session, sets [][]pgtypes.Value) (int64, error) {
+func (cw *constantWrite) insert(ctx context.Context, a *Attempt, session Session, sets [][]pgtypes.Value) (int64, error) {
 	s := a.service
-	t, columns, err := i.into.find(ctx, s, session)
+	t, columns, err := cw.into.find(ctx, s, session)
 	if err != nil {
-		return 0, i.decline(err)
+		return 0, cw.decline(err)
 	}
 	if err := s.authorize(ctx, t.Name, auth.Write); err != nil {
 		return 0, err
@@ -163,12 +163,12 @@ func (i *insertion) insert(ctx context.Context, a *Attempt, session Session, set
 		return 0, err
 	}
 	hasSeveral := false
-	last, err := i.convert(columns, session, sets, func(arrow.RecordBatch) error {
+	last, err := cw.convert(columns, session, sets, func(arrow.RecordBatch) error {
 		hasSeveral = true
 		return context.Cause(ctx)
 	})
 	if err != nil {
-		return 0, i.refuseOrDecline(err, noRowStored)
+		return 0, cw.refuseOrDecline(err, noRowStored)
 	}
 	write, err := a.openInsert(ctx, t, last.Schema(), false)
 	if err != nil {
@@ -176,7 +176,7 @@ func (i *insertion) insert(ctx context.Context, a *Attempt, session Session, set
 	}
 	add := func(rows arrow.RecordBatch) error { return session.add(ctx, write, rows) }
 	if hasSeveral {
-		last, err = i.convert(columns, session, sets, add)
+		last, err = cw.convert(columns, session, sets, add)
 		if err != nil {
 			return write.Finish(err)
 		}
@@ -192,12 +192,12 @@ func (s Session) add(ctx context.Context, write Statement, rows arrow.RecordBatc
 }
 
 // convert passes each full batch to take, and returns the remaining rows, which may be none.
-func (i *insertion) convert(columns []arrow.Field, session Session, sets [][]pgtypes.Value, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
+func (cw *constantWrite) convert(columns []arrow.Field, session Session, sets [][]pgtypes.Value, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
 	builder := sqlrows.NewBuilder(columns, session.Zone)
-	binder := newBinder(columns, session.Zone, i.isPostgres)
+	binder := newBinder(columns, session.Zone, cw.isPostgres)
 	var number int64
 	size := 0
-	for parameters, row := range i.rowsOfSets(sets) {
+	for parameters, row := range cw.rowsOfSets(sets) {
 		binder.parameters = parameters
 		number++
 		texts, err := binder.bind(row)
@@ -205,7 +205,7 @@ func (i *insertion) convert(columns []arrow.Field, session Session, sets [][]pgt
 			err = builder.Append(texts)
 		}
 		if err != nil {
-			if refusal := binder.refusal(row, i.byKey.conditionColumns()); refusal != nil {
+			if refusal := binder.refusal(row, cw.byKey.conditionColumns()); refusal != nil {
 				return nil, refusedConstant{located(refusal, "row", number)}
 			}
 			return nil, located(err, "row", number)
@@ -224,10 +224,10 @@ func (i *insertion) convert(columns []arrow.Field, session Session, sets [][]pgt
 }
 
 // rowsOfSets has the rows once for each set of parameters.
-func (i *insertion) rowsOfSets(sets [][]pgtypes.Value) iter.Seq2[[]pgtypes.Value, []constant] {
+func (cw *constantWrite) rowsOfSets(sets [][]pgtypes.Value) iter.Seq2[[]pgtypes.Value, []constant] {
 	return func(yield func([]pgtypes.Value, []constant) bool) {
 		for _, parameters := range sets {
-			for row := range i.rows {
+			for row := range cw.rows {
 				if !yield(parameters, row) {
 					return
 				}
@@ -238,15 +238,15 @@ func (i *insertion) rowsOfSets(sets [][]pgtypes.Value) iter.Seq2[[]pgtypes.Value
 
 // TypeParameters gives each parameter whose OID is 0 the type of its cast or column. Its error may be a [*DeclinedError].
 func (s *Service) TypeParameters(ctx context.Context, d *Direct, session Session, oids []uint32) error {
-	i := d.insertion
-	if i == nil {
+	cw := d.constants
+	if cw == nil {
 		return d.err
 	}
-	_, columns, err := i.into.find(ctx, s, session)
+	_, columns, err := cw.into.find(ctx, s, session)
 	if err != nil {
-		return i.decline(err)
+		return cw.decline(err)
 	}
-	for row := range i.rows {
+	for row := range cw.rows {
 		for column, c := range row[:min(len(row), len(columns))] {
 			if c.parameter == 0 || oids[c.parameter-1] != 0 {
 				continue
