@@ -8,14 +8,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/catalog"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/engine/stream/wal"
 	"github.com/tidemark-io/tidemark/objstore"
 )
 
-// erasePoll is how often Erase looks whether the write-ahead log has been trimmed.
+// erasePoll is the least time after which Erase uploads again, while the write-ahead log has not been trimmed.
 const erasePoll = 100 * time.Millisecond
 
 // eraseWait is how long Erase waits for that after the upload. The trimmer retries a refused delete for ever.
@@ -86,11 +85,13 @@ func (e *Engine) emptyWAL(ctx context.Context) error {
 		case !e.trimmer.HoldsUpTo(last):
 			return nil
 		case deadline.IsZero():
+			e.trimmer.PersistNow()
 			deadline = time.Now().Add(eraseWait + 2*e.options.Config.WALTrimPersist)
 		case time.Now().After(deadline):
 			return fmt.Errorf("the uploaded WAL objects under %s are not being deleted; the server's log has the cause", e.prefix)
 		}
-		if err := backoff.Sleep(ctx, max(erasePoll, e.options.Config.WALTrimPersist/2)); err != nil {
+		isEmptied := func() bool { return !e.trimmer.HoldsUpTo(last) }
+		if err := awaitTrimmer(ctx, max(erasePoll, e.options.Config.WALTrimPersist/2), isEmptied); err != nil || isEmptied() {
 			return err
 		}
 	}

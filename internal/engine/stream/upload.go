@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// uploadLinger is how long a forced upload waits for others to join it (UP-8).
+	// uploadLinger is the least time between two forced uploads, during which callers join the next one (UP-8).
 	uploadLinger = 100 * time.Millisecond
 	// uploadBlocks is how many blocks are uploaded at the same time (UP-2).
 	uploadBlocks = 4
@@ -102,7 +102,9 @@ type uploader struct {
 	mu struct {
 		sync.Mutex
 		forced *forcedUpload // requested, and not sealed yet
-		err    error
+		// lastForced is when a forced upload last had records to seal.
+		lastForced time.Time
+		err        error
 	}
 }
 
@@ -155,7 +157,7 @@ func (u *uploader) fail(err error) {
 }
 
 // force seals the content of the cache and waits until everything that was put before the call is committed. Calls within
-// uploadLinger are served by one seal (UP-8). The error is the uploader's or the context's; after a context error the
+// uploadLinger after one seal are served by the next (UP-8). The error is the uploader's or the context's; after a context error the
 // upload continues.
 func (u *uploader) force(ctx context.Context) error {
 	restore := u.rate.lift()
@@ -202,10 +204,14 @@ func (u *uploader) kick() {
 
 // ask joins the pending forced upload, or begins one.
 func (u *uploader) ask() *forcedUpload {
+	hasRecords := u.cache.HasActiveBlock()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.mu.forced == nil {
-		u.mu.forced = &forcedUpload{due: time.Now().Add(uploadLinger), sealed: make(chan struct{})}
+		u.mu.forced = &forcedUpload{sealed: make(chan struct{})}
+		if hasRecords { // otherwise it makes no request
+			u.mu.forced.due = u.mu.lastForced.Add(uploadLinger)
+		}
 		select {
 		case u.wake <- struct{}{}:
 		default:
@@ -252,7 +258,10 @@ func (u *uploader) run() {
 // must be called again; the zero time if nothing waits.
 func (u *uploader) sealDue(now time.Time) (next time.Time) {
 	forced, next := u.takeForced(now)
-	if forced != nil {
+	if forced != nil && u.cache.HasActiveBlock() {
+		u.mu.Lock()
+		u.mu.lastForced = now
+		u.mu.Unlock()
 		u.cache.Seal()
 	}
 	if due, waiting := u.cache.SealOlder(u.cfg.UploadInterval, now); waiting && (next.IsZero() || due.Before(next)) {

@@ -10,7 +10,7 @@ import (
 // shortenWAL lets the trimmer delete a long log in a few requests before the engine closes. The next engine would need one for each
 // object, see [deleteInOrder], and may not run for long enough. What is not deleted in time is left to that one.
 func (e *Engine) shortenWAL(ctx context.Context) error {
-	const fewObjects, deleteTimeout, poll = 6, time.Second, 5 * time.Millisecond
+	const fewObjects, deleteTimeout = 6, time.Second
 	if e.trimmer.Objects() <= fewObjects {
 		return nil
 	}
@@ -20,8 +20,13 @@ func (e *Engine) shortenWAL(ctx context.Context) error {
 	}
 	before := e.trimmer.Objects()
 	e.trimmer.PersistNow()
-	isShortened := func() bool { return e.trimmer.Objects() < max(before, fewObjects) && !e.trimmer.IsDeleting() }
-	for deadline := time.Now().Add(deleteTimeout); !isShortened() && time.Now().Before(deadline); {
+	return awaitTrimmer(ctx, deleteTimeout, func() bool { return e.trimmer.Objects() < max(before, fewObjects) && !e.trimmer.IsDeleting() })
+}
+
+// awaitTrimmer returns when the trimmer's deletes have met a condition, or a timeout has passed. The error is that of ctx.
+func awaitTrimmer(ctx context.Context, timeout time.Duration, isMet func() bool) error {
+	const poll = 5 * time.Millisecond
+	for deadline := time.Now().Add(timeout); !isMet() && time.Now().Before(deadline); {
 		if err := backoff.Sleep(ctx, poll); err != nil {
 			return err
 		}

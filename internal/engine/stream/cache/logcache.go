@@ -101,6 +101,13 @@ func (c *LogCache) activeLocked() *Block {
 	return nil
 }
 
+// HasActiveBlock reports whether a record is not sealed yet.
+func (c *LogCache) HasActiveBlock() bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.activeLocked() != nil
+}
+
 // Seal ends the active block, if there is one, because a caller waits for it.
 func (c *LogCache) Seal() {
 	c.mu.Lock()
