@@ -30,7 +30,7 @@ as_figures() {
 }
 
 published=(
-	keys planes views large fluss writers sql load statements dashboard tpch loads replicaloads topics flusher ingest replicas failover starts distant capture coldreads restore
+	keys planes views large fluss writers sql load statements durable dashboard tpch loads replicaloads topics flusher ingest replicas failover starts distant capture coldreads restore
 	network coordinator zones sustained keyed libraries
 )
 
@@ -61,6 +61,7 @@ run_coldreads() { program ./bench/coldreads; }
 run_restore() { package_bench ./internal/engine/kvtablet Failover 5x -timeout 1h | as_figures; }
 run_network() { program ./bench/cluster -etcd network -rounds 2 -pause 250ms; }
 run_coordinator() { program ./bench/cluster -etcd group -pause 250ms; }
+run_durable() { program ./bench/libraries -run 'tablet: await' -rounds 5 && python_bench venv bench/postgres_statements.py 2000 5 'INSERT of a row'; }
 run_libraries() { program ./bench/libraries; }
 run_zones() { (cd interop && package_bench ./cluster BytesBetweenZones 1x) | as_figures; }
 

@@ -1,11 +1,12 @@
-"""Measures the CPU of small statements that change rows, beside a real PostgreSQL.
+"""Measures the CPU and the elapsed time of small statements that change rows, beside a real PostgreSQL.
 
-Usage: go run ./bench python venv bench/postgres_statements.py STATEMENTS ROUNDS
+Usage: go run ./bench python venv bench/postgres_statements.py STATEMENTS ROUNDS [KIND...]
 psycopg sends each kind STATEMENTS times to a primary-key table. PostgreSQL has no buckets, so its rows for those are alike.
 """
 
 import statistics
 import sys
+import time
 from collections import defaultdict
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -45,14 +46,14 @@ KINDS: dict[str, tuple[int, Work]] = {
 }
 
 
-def main(statements: int, rounds: int) -> None:
+def main(statements: int, rounds: int, kinds: list[str]) -> None:
     with ExitStack() as stack:
         address = ask("free_address")
         postgres = Postgres(stack, "fsync=on")
         server = Tidemark(stack, "--postgres-listen", address)
         systems = {"Tidemark": (f"postgres://ana@{address}/tidemark", server.pid), "PostgreSQL": (postgres.url("postgres"), postgres.pid)}
         found = defaultdict(list)
-        for _, kind, system in product(range(rounds), KINDS, systems):
+        for _, kind, system in product(range(rounds), kinds, systems):
             url, pid = systems[system]
             buckets, work = KINDS[kind]
             with psycopg.connect(url, autocommit=True) as connection, connection.cursor() as cursor:
@@ -62,17 +63,20 @@ def main(statements: int, rounds: int) -> None:
                     cursor.execute("create table stock (id int8 primary key, n int8)")
                 cursor.executemany("insert into stock values (%s, 0)", [[-1 - turn] for turn in range(statements)])
                 before = tree_cpu_seconds(pid)
+                began = time.perf_counter()
                 for turn in range(statements):
                     work(cursor, turn)
                     assert cursor.rowcount > 0
-                value = 1e6 * (tree_cpu_seconds(pid) - before) / statements
+                elapsed = time.perf_counter() - began
+                seconds = {"µs of CPU": tree_cpu_seconds(pid) - before, "elapsed µs": elapsed}
                 cursor.execute("drop table stock")
-            found[kind, system].append(value)
-            figure(f"{kind}, µs of CPU", system, value)
-        print("| µs of CPU | Tidemark | PostgreSQL |\n|---|---|---|")
-        for kind in KINDS:
-            print(f"| {kind} |", *(f"{statistics.median(found[kind, system]):.0f} |" for system in systems))
+            for unit, total in seconds.items():
+                found[f"{kind}, {unit}", system].append(1e6 * total / statements)
+                figure(f"{kind}, {unit}", system, 1e6 * total / statements)
+        print("| | Tidemark | PostgreSQL |\n|---|---|---|")
+        for what in dict.fromkeys(what for what, _ in found):
+            print(f"| {what} |", *(f"{statistics.median(found[what, system]):.0f} |" for system in systems))
 
 
 if __name__ == "__main__":
-    main(int(sys.argv[1]), int(sys.argv[2]))
+    main(int(sys.argv[1]), int(sys.argv[2]), sys.argv[3:] or list(KINDS))
