@@ -15,6 +15,8 @@ import (
 const (
 	// uploadLinger is the least time between two forced uploads, during which callers join the next one (UP-8).
 	uploadLinger = 100 * time.Millisecond
+	// firstUploadLinger is how long a forced upload waits for others if none has preceded it, as when many streams close at once.
+	firstUploadLinger = 2 * time.Millisecond
 	// uploadBlocks is how many blocks are uploaded at the same time (UP-2).
 	uploadBlocks = 4
 	// uploadWrites is how many objects are written at the same time.
@@ -210,7 +212,7 @@ func (u *uploader) ask() *forcedUpload {
 	if u.mu.forced == nil {
 		u.mu.forced = &forcedUpload{sealed: make(chan struct{})}
 		if hasRecords { // otherwise it makes no request
-			u.mu.forced.due = u.mu.lastForced.Add(uploadLinger)
+			u.mu.forced.due = time.Now().Add(max(uploadLinger-time.Since(u.mu.lastForced), firstUploadLinger))
 		}
 		select {
 		case u.wake <- struct{}{}:
