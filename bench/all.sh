@@ -34,8 +34,8 @@ published=(
 	network coordinator zones sustained keyed libraries
 )
 
-run_loads() { program ./bench loads -warm 110s; }
-run_replicaloads() { program ./bench loads -replicas 3 -loads java,unthrottled -warm 60s; }
+run_loads() { program ./bench loads -warm 110s -phase 1500ms; }
+run_replicaloads() { program ./bench loads -replicas 3 -loads java,unthrottled -warm 60s -phase 1500ms; }
 run_topics() { program ./bench -parts=throughput -servers=tidemark,kafka,kafka-flush -phase=2s -warm=50s; }
 run_sustained() { program ./bench sustained; }
 run_flusher() { program ./bench flusher -servers tidemark,kafka,kafka-flush -partitions 1000 -rounds 3 -phase 3s -warm 15s; }
