@@ -155,6 +155,9 @@ func (r *loadsRun) run(ctx context.Context) error {
 		for _, l := range r.loads {
 			for _, s := range order {
 				m, err := r.measure(ctx, s, l, r.phase, r.during)
+				if err == nil && m.records == 0 {
+					err = fmt.Errorf("no record arrived in %v", r.phase)
+				}
 				if err != nil {
 					return fmt.Errorf("bench: %s on %s: %w", l.name, s.name, err)
 				}
@@ -202,7 +205,7 @@ func (r *loadsRun) warmUp(ctx context.Context, s *loadSubject) error {
 // rampUp is how long a load flows before it is measured.
 const rampUp = 300 * time.Millisecond
 
-// measure puts a load on a new topic, and deletes that afterwards.
+// measure puts a load on a new topic, and deletes that afterwards. A cold server may move no record meanwhile.
 func (r *loadsRun) measure(ctx context.Context, s *loadSubject, l load, d time.Duration, during string) (m measurement, err error) {
 	ctx, cancel := context.WithTimeout(ctx, d+2*time.Minute)
 	defer cancel()
@@ -241,10 +244,9 @@ func (r *loadsRun) measure(ctx context.Context, s *loadSubject, l load, d time.D
 	if err != nil {
 		return m, err
 	}
-	if records == 0 || len(took) == 0 {
-		return m, fmt.Errorf("no record arrived in %v", d)
+	if len(took) > 0 {
+		m.records, m.latencies = records, latenciesOf(took)
 	}
-	m.records, m.latencies = records, latenciesOf(took)
 	return m, deleteTopic(ctx, s.variant, j.topic)
 }
 
