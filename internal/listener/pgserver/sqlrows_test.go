@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlsession"
@@ -79,4 +80,15 @@ func TestCopyTakesNoRowFromDataThatWasCutOffOrHasNoEnd(t *testing.T) {
 	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
 	_, err = sqlrows.NewReader(strings.NewReader("\"\n"+strings.Repeat("x", sqlrows.MaxBytes)), copyFormats[1], 2).Next()
 	require.ErrorContains(t, err, "the row has more than")
+}
+
+func TestABatchOfShortTextsIsFullOnceTheirPaddingWouldFillIt(t *testing.T) {
+	text := arrow.Field{Name: "s", Type: arrow.BinaryTypes.String}
+	for declared, isFull := range map[string]bool{"char(100000)": true, "varchar(100000)": false} {
+		builder := sqlrows.NewBuilder([]arrow.Field{arrowcast.WithDeclared(text, arrowcast.Declared{Type: declared})}, time.UTC)
+		for range 50 {
+			require.NoError(t, builder.Append([][]byte{[]byte("a")}))
+		}
+		require.Equal(t, isFull, builder.IsFull(), declared)
+	}
 }

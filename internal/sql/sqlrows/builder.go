@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -50,6 +52,8 @@ type Builder struct {
 	parsers  []Parser
 	rowBytes int  // the least that a row takes in memory
 	isBinary bool // its parsers explain their own errors
+	// paddingBytes is the most that a row grows by when its table pads the columns of char(N).
+	paddingBytes int
 
 	cells []byte
 	rows  [][]byte // parts of cells, or of its earlier arrays
@@ -74,9 +78,21 @@ func newBuilder(columns []arrow.Field, zone *time.Location, newParser func(arrow
 		fields[i] = arrow.Field{Name: column.Name, Type: column.Type, Nullable: column.Nullable}
 		b.parsers = append(b.parsers, newParser(column, zone))
 		b.rowBytes += rowcodec.NullBytes(column.Type)
+		b.paddingBytes += paddedLength(column)
 	}
 	b.schema = arrow.NewSchema(fields, nil)
 	return b
+}
+
+// paddedLength returns N for a column of char(N), and otherwise 0.
+func paddedLength(column arrow.Field) int {
+	declared, _ := arrowcast.DeclaredType(column)
+	size, isPadded := strings.CutPrefix(declared, "char(")
+	length, err := strconv.Atoi(strings.TrimSuffix(size, ")"))
+	if !isPadded || err != nil {
+		return 0
+	}
+	return length
 }
 
 // Schema returns the schema of the batches.
@@ -127,8 +143,8 @@ func wrongCount(texts [][]byte, columns int) error {
 // Size estimates the bytes of the collected rows.
 func (b *Builder) Size() int { return len(b.cells) + len(b.rows)*b.rowBytes }
 
-// IsFull reports whether the collected rows are enough for a batch.
-func (b *Builder) IsFull() bool { return b.Size() >= batchBytes }
+// IsFull reports whether the collected rows are enough for a batch, once they are padded.
+func (b *Builder) IsFull() bool { return b.Size()+len(b.rows)*b.paddingBytes >= batchBytes }
 
 // Take removes the collected rows.
 func (b *Builder) Take() arrow.RecordBatch {
