@@ -25,10 +25,12 @@ func (s *Store) Delete(ctx context.Context, keys ...string) error {
 		}
 		valid = append(valid, key)
 	}
-	notErased := s.eraseRecords(ctx, valid) // first, since a file hides the record that it has replaced
+	outcomes := s.eraseRecords(ctx, valid) // first, since a file hides the record that it has replaced
 	for _, key := range valid {
-		if err := notErased[key]; err != nil {
-			failed[key] = s.fail(objstore.OpDelete, key, err)
+		if err, isSettled := outcomes[key]; isSettled {
+			if err != nil {
+				failed[key] = s.fail(objstore.OpDelete, key, err)
+			}
 			continue
 		}
 		if err := s.unlink(ctx, key); err != nil {
@@ -43,6 +45,8 @@ func (s *Store) Delete(ctx context.Context, keys ...string) error {
 		for _, key := range byDir[dir] {
 			if err != nil {
 				failed[key] = s.fail(objstore.OpDelete, key, err)
+			} else {
+				s.forgetFile(ctx, key)
 			}
 		}
 	}
@@ -74,7 +78,6 @@ func (s *Store) unlink(ctx context.Context, key string) *objstore.Error {
 	if err != nil {
 		return s.fail(objstore.OpDelete, key, err)
 	}
-	s.forgetFile(ctx, key)
 	return nil
 }
 

@@ -92,7 +92,7 @@ func (j *journal) carryOut(e erasure) error {
 	return errors.Join(eraseRecords(file, e.records), file.Close())
 }
 
-// eraseRecords deletes those of some keys that are records. It returns the failures by key.
+// eraseRecords deletes those of some keys that are records. It returns the outcome for each key whose file need not be looked for.
 func (s *Store) eraseRecords(ctx context.Context, keys []string) map[string]error {
 	names := map[*journal][]string{}
 	for _, key := range keys {
@@ -100,15 +100,32 @@ func (s *Store) eraseRecords(ctx context.Context, keys []string) map[string]erro
 			names[j] = append(names[j], name)
 		}
 	}
-	failures := map[string]error{}
+	outcomes := map[string]error{}
 	for j, some := range names {
-		if err := j.erase(ctx, some); err != nil {
-			for _, name := range some {
-				failures[j.folder+name] = err
-			}
+		err := j.erase(ctx, some)
+		if err == nil {
+			some = j.withoutFiles(ctx, some)
+		}
+		for _, name := range some {
+			outcomes[j.folder+name] = err
 		}
 	}
-	return failures
+	return outcomes
+}
+
+// withoutFiles returns those of some names that certainly have no file. Only the owner of an open journal knows that.
+func (j *journal) withoutFiles(ctx context.Context, names []string) []string {
+	if j.turn.take(ctx) != nil {
+		return nil
+	}
+	defer j.turn.release()
+	if j.owner == nil {
+		return nil
+	}
+	if isOpen, _ := j.isOpen(); !isOpen {
+		return nil
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return j.owner.files[name] })
 }
 
 // replaceRecord deletes the record of a key that has just got a file, if there is one. The put has let no new one appear.
@@ -120,7 +137,7 @@ func (s *Store) replaceRecord(ctx context.Context, key string) error {
 	return j.erase(ctx, []string{name})
 }
 
-// forgetFile tells the owner of a key's journal, if that is this store, that the key's file was removed.
+// forgetFile tells the owner of a key's journal, if that is this store, that the key's file was durably removed.
 func (s *Store) forgetFile(ctx context.Context, key string) {
 	j, name := s.journalOf(key)
 	if j == nil || j.turn.take(ctx) != nil {
