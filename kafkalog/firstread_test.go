@@ -156,9 +156,7 @@ func evictSegment(b *testing.B, name string) {
 	file, err := vfs.OS().Open(name, vfs.ReadOnly)
 	require.NoError(b, err)
 	cache, canEvict := file.(vfs.PageCacher)
-	if !canEvict {
-		b.Skip("the page cache cannot be emptied")
-	}
+	require.True(b, canEvict, "the page cache cannot be emptied here")
 	require.NoError(b, cache.Evict(0, math.MaxInt32))
 	require.NoError(b, file.Close())
 }

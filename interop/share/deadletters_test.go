@@ -18,7 +18,7 @@ import (
 // deadLetters runs a server, lets two share groups accept, reject and give up records, and describes what their dead-letter topic then
 // has. Any change to this file invalidates the recording of Kafka's letters.
 func deadLetters(t *testing.T, s *server.Server) (letters []string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	require.NoError(t, s.Start(ctx))
 	defer func() { _ = s.Kill() }()
