@@ -203,11 +203,7 @@ func groupKeys() []key {
 			"How often a share group delivers a record before giving it up."),
 		numberKey("group.share.partition.max.record.locks", func(s *Server) *int32 { return &s.Groups.ShareMaxLocks }, 2000, 1,
 			"How many records of a partition a share group may hold at once."),
-		newKey("errors.deadletterqueue.topic.name.prefix", Text, "How the name of a share group's dead-letter topic must begin; empty allows any name.",
-			func(s *Server, text string) error {
-				s.Groups.DeadLetters.Prefix = &text
-				return nil
-			}, func(s *Server) string { return *cmp.Or(s.Groups.DeadLetters.Prefix, new(deadletter.DefaultPrefix)) }, deadletter.DefaultPrefix),
+		deadLetterPrefixKey(),
 		boolKey("errors.deadletterqueue.auto.create.topics.enable", func(s *Server) *bool { return &s.Groups.DeadLetters.AutoCreate },
 			"Create a share group's dead-letter topic when the first record needs it."),
 		durationKey("group.min.session.timeout.ms", func(s *Server) *time.Duration { return &s.Groups.MinSessionTimeout },
@@ -217,6 +213,18 @@ func groupKeys() []key {
 		numberKey("group.max.size", func(s *Server) *int { return &s.Groups.MaxSize }, unlimited, 1,
 			"How many members a group may have."),
 	}
+}
+
+// deadLetterPrefixKey has a pointer for its field, since the empty prefix is not the default.
+func deadLetterPrefixKey() key {
+	inForce := func(s *Server) *string { return cmp.Or(s.Groups.DeadLetters.Prefix, new(deadletter.DefaultPrefix)) }
+	k := newKey("errors.deadletterqueue.topic.name.prefix", Text, "How the name of a share group's dead-letter topic must begin; empty allows any name.",
+		func(s *Server, text string) error {
+			s.Groups.DeadLetters.Prefix = &text
+			return nil
+		}, func(s *Server) string { return *inForce(s) }, deadletter.DefaultPrefix)
+	k.fill = func(s *Server) { s.Groups.DeadLetters.Prefix = inForce(s) }
+	return k
 }
 
 func logKeys() []key {

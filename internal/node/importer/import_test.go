@@ -180,7 +180,7 @@ func TestDirectoriesThatAreNotKafkasAreRefused(t *testing.T) {
 
 func TestDirectoriesThatAreNoTopicsAreLeft(t *testing.T) {
 	m := newMachine(t)
-	for _, dir := range []string{"lost+found", "stranger-0", "topic-00-7", "topic-00-0.0123456789abcdef0123456789abcdef-stray",
+	for _, dir := range []string{"lost+found", "notes", "stranger-0", "topic-00-7", "topic-00-0.0123456789abcdef0123456789abcdef-stray",
 		"topic-00-0.0123456789abcdef0123456789abcdef-future"} {
 		require.NoError(t, vfs.EnsureDir(m.fs, "kafka/"+dir))
 	}
@@ -191,7 +191,8 @@ func TestDirectoriesThatAreNoTopicsAreLeft(t *testing.T) {
 	for _, l := range plan.Left {
 		left[path.Base(l.Dir)] = l.Reason
 	}
-	require.Contains(t, left["lost+found"], "no partition's")
+	require.NotContains(t, left, "lost+found")
+	require.Contains(t, left["notes"], "no partition's")
 	require.Equal(t, "the metadata log has no topic of this name", left["stranger-0"])
 	require.Equal(t, "its topic has no such partition", left["topic-00-7"])
 	require.Contains(t, left["topic-00-0.0123456789abcdef0123456789abcdef-stray"], "moved it aside")
