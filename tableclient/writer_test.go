@@ -19,7 +19,7 @@ import (
 
 var (
 	errUnavailable = status.Error(codes.Unavailable, "the node is stopping")
-	errTooLarge    = status.Error(codes.InvalidArgument, arrowbatch.ErrTooLarge.Error())
+	errTooLarge    = flightrpc.StatusError(codes.InvalidArgument, arrowbatch.ErrTooLarge.Error(), []flightrpc.Reason{{Code: flightrpc.ReasonTooLarge}})
 )
 
 // write returns a writer that has been given the batches, but not flushed.
