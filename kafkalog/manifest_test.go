@@ -199,11 +199,12 @@ func TestARawReadSkipsNoHeaderWithADamagedBaseOffset(t *testing.T) {
 	l := b.open(Options{})
 	fill(t, l, 1000)
 	require.NoError(t, l.Close())
-	edit(t, b.fs, logPath(0), flip(placedBatches(t, b.fs)[1000].position+6))
+	damaged := placedBatches(t, b.fs)[1000].position
+	edit(t, b.fs, logPath(0), flip(damaged+6))
 	l = b.open(Options{Clean: true})
 	read, err := l.ReadRaw(0, l.LogEnd(), 1<<20)
 	require.NoError(t, err)
-	require.Len(t, read.Bytes, int(placedBatches(t, b.fs)[1000].position))
+	require.Len(t, read.Bytes, damaged)
 	_, err = l.ReadRaw(read.LastOffset+1, l.LogEnd(), 1<<20)
 	require.ErrorContains(t, err, logPath(0))
 }
