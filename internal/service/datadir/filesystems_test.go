@@ -119,6 +119,27 @@ func TestADeletionEndsAfterAPowerCutAtAnyStepBehindALinkAndInALayer(t *testing.T
 	}
 }
 
+func TestADeletionBehindALinkLeavesOtherFilesAndALaterPartition(t *testing.T) {
+	for _, isReused := range []bool{false, true} {
+		files := linked(t)
+		d := scanned(t, files)
+		write(t, d, "orders-0/backup.tar", "not ours")
+		retired, err := d.Retire(orders0, ordersID, logdir.Delete)
+		require.NoError(t, err)
+		if isReused {
+			require.NoError(t, files.Symlink("/other/orders-0", "/data/orders-0"))
+		}
+		require.NoError(t, d.Root.RemoveRetired(retired))
+
+		_, err = files.Stat("/other/orders-0/backup.tar")
+		require.NoError(t, err)
+		_, err = files.Stat("/other/orders-0/" + firstSegment)
+		require.Equal(t, isReused, err == nil)
+		_, err = files.Stat("/data/" + retired.String())
+		require.ErrorIs(t, err, fs.ErrNotExist)
+	}
+}
+
 func TestABrokenLinkIsNeitherReplacedNorRemoved(t *testing.T) {
 	files := linked(t)
 	require.NoError(t, files.Rename("/other", "/unmounted"))

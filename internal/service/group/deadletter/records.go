@@ -27,7 +27,7 @@ var messages = map[sharestate.Failure]string{
 	sharestate.Rejected:  "Offset rejected by client.",
 }
 
-// build returns a batch with a record for each of the first letters, and their ranges. Only a single record may exceed limit.
+// build returns a batch with a record for each of the first letters, and their ranges. A letter whose copy would exceed limit gets none.
 func build(ctx context.Context, letters sharefetch.DeadLetters, nowMs int64, limit int) (batch.Batch, []sharestate.Range, error) {
 	builder := batch.NewBuilder(batch.BuilderOptions{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1})
 	source := originals{log: letters.From, limits: batch.Limits{MaxRecordBytes: int64(max(limit, maxRecordBytes))}}
@@ -46,7 +46,11 @@ func build(ctx context.Context, letters sharefetch.DeadLetters, nowMs int64, lim
 			return nil, nil, fmt.Errorf("read offset %d: %w", letter.First, err)
 		}
 		headers, size := headersOf(letters, letter)
-		size += len(original.Key) + len(original.Value) + recordOverhead
+		size += recordOverhead
+		if batch.HeaderSize+size+len(original.Key)+len(original.Value) > limit {
+			original = batch.Record{} // the topic would refuse it for ever, and so hold up all later letters
+		}
+		size += len(original.Key) + len(original.Value)
 		if len(taken) > 0 && builder.Size()+size > min(limit, maxBatchBytes) {
 			break
 		}
