@@ -28,7 +28,7 @@ func TestTheREADMERunsFromTopToBottom(t *testing.T) {
 	listener, postgres, err := server.PostgresListener()
 	require.NoError(t, err)
 	r := newReader(t, "venv-duckdb-oldest", append(listener, "--sql-python", "python3")...) // the default, as the reader has it
-	r.env = append(r.env, "PIP_COMPILE=false")                                     // which takes most of the installation's time
+	r.env = append(r.env, "PIP_COMPILE=false")                                              // which takes most of the installation's time
 	r.toServer = append(r.toServer, "-p 9432", "-p "+strings.TrimPrefix(postgres[1], "PGPORT="))
 	r.providePostgres()
 	r.do(docsteps.Step{Kind: docsteps.Setup, Code: sourceDatabase})

@@ -12,8 +12,8 @@ from collections import defaultdict
 from contextlib import ExitStack
 
 import pyarrow as pa
-from peers.bench.rig import Tidemark, cpu_seconds
 from peers.bench.planes import store_total
+from peers.bench.rig import Tidemark, cpu_seconds
 from pyarrow import flight
 
 BATCH_ROWS = 5120

@@ -19,10 +19,10 @@ import fastavro
 import numpy as np
 import pyarrow as pa
 import pyarrow.json
-from peers.bench.rig import Tidemark, cpu_seconds, figure, timed
-from peers.capture.rig import scratch
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
+from peers.bench.rig import Tidemark, cpu_seconds, figure, timed
+from peers.capture.rig import scratch
 from pyarrow import flight
 
 RECORDS = int(sys.argv[1]) if len(sys.argv) > 1 else 2_000_000

@@ -17,7 +17,14 @@ from pathlib import Path
 import pandas as pd
 import psycopg
 import pyarrow as pa
-from peers.bench.rig import Postgres, Tidemark, ask, figure, memory_mib, tree_cpu_seconds
+from peers.bench.rig import (
+    Postgres,
+    Tidemark,
+    ask,
+    figure,
+    memory_mib,
+    tree_cpu_seconds,
+)
 from peers.capture.rig import scratch
 from pyarrow import csv
 

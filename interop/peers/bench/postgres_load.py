@@ -14,9 +14,9 @@ from itertools import product
 from pathlib import Path
 
 import pyarrow as pa
+from peers.bench.postgres import COLUMNS, flights
 from peers.bench.rig import Postgres, Tidemark, ask, figure, tree_cpu_seconds
 from peers.capture.rig import scratch
-from peers.bench.postgres import COLUMNS, flights
 from pyarrow import csv
 
 KEYS = {"a log": "", "a primary-key table": "primary key"}

@@ -24,6 +24,7 @@ import duckdb
 import numpy as np
 import pyarrow as pa
 import pyarrow.csv
+from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from peers.bench.rig import (
     Postgres,
     Tidemark,
@@ -34,7 +35,6 @@ from peers.bench.rig import (
     start_peer,
 )
 from peers.capture.rig import TIMEOUT, until
-from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 SCALE = float(os.environ.get("VIEW_BENCH_SCALE", "1"))
 RATE, CUSTOMERS = 20_000, 10_000

@@ -9,7 +9,15 @@ import unittest
 from pathlib import Path
 
 import tidemark
-from peers.capture.rig import OWNER, TIMEOUT, Scene, assert_equal, repeating, scratch, until
+from peers.capture.rig import (
+    OWNER,
+    TIMEOUT,
+    Scene,
+    assert_equal,
+    repeating,
+    scratch,
+    until,
+)
 from pyiceberg.catalog import load_catalog
 
 ORDERS = """create table orders (id bigint primary key, status text, total numeric(9, 2), at timestamptz, tags text[]);

@@ -33,7 +33,13 @@ from peers.debezium.rig import (
     tidemark,
     until,
 )
-from peers.debezium.values import CHANGED_BY_DEBEZIUM, MYSQL, POSTGRESQL, REPORTED, Columns
+from peers.debezium.values import (
+    CHANGED_BY_DEBEZIUM,
+    MYSQL,
+    POSTGRESQL,
+    REPORTED,
+    Columns,
+)
 
 ENCODINGS = ("typed", "bare", "avro")
 STREAMED = 1000  # added to the id of a row that is written after the snapshot

@@ -20,10 +20,10 @@ from collections.abc import Callable
 from typing import Any
 
 import duckdb
-from peers.lake import random as lake_random
 import polars as pl
 import pyarrow as pa
 import pyarrow.compute as pc
+from peers.lake import random as lake_random
 from pyarrow import flight
 from pyiceberg.catalog import load_catalog
 from pyiceberg.exceptions import (

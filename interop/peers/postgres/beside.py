@@ -6,10 +6,10 @@ import unittest
 from contextlib import ExitStack
 from typing import Any
 
-from peers.postgres import messages as postgres_messages
 import psycopg
 import pyarrow as pa
 from peers.capture.rig import Scene, Tidemark, hold_port, programs
+from peers.postgres import messages as postgres_messages
 from psycopg import errors
 from tidemark._server.postgres.relations import RELATIONS
 

@@ -17,7 +17,6 @@ import django.conf
 import psycopg
 import sqlalchemy as sa
 import yaml
-from peers.capture.rig import TIMEOUT, Scene, hold_port, scratch
 from django.db import (
     DatabaseError,
     IntegrityError,
@@ -26,6 +25,7 @@ from django.db import (
     models,
 )
 from django.db.migrations.recorder import MigrationRecorder
+from peers.capture.rig import TIMEOUT, Scene, hold_port, scratch
 from psycopg.types.json import JsonLoader
 from sqlalchemy import orm
 from sqlalchemy.dialects.postgresql import insert

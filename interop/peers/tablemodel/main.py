@@ -10,8 +10,7 @@ from collections import Counter
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
 
-from peers.tablemodel import options
-from peers.tablemodel import plan
+from peers.tablemodel import options, plan
 from peers.tablemodel.operations import OPERATIONS
 from peers.tablemodel.servers import Servers
 from peers.tablemodel.table import Table

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Any
 
 import duckdb
-from peers.tablemodel import options
 import pyarrow as pa
 import tidemark
+from peers.tablemodel import options
 from peers.tablemodel.model import Change, Row, Timeline, require
 from peers.tablemodel.options import Features
 from peers.tablemodel.readers import EVERYTHING, Changelog, flight, plain

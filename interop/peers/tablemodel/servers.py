@@ -10,9 +10,9 @@ from typing import Any
 
 import duckdb
 import tidemark
-from peers.capture.rig import TIMEOUT, Postgres, Tidemark
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
+from peers.capture.rig import TIMEOUT, Postgres, Tidemark
 
 
 class Servers:

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 import tidemark
-from peers.capture.rig import TIMEOUT, await_recovery
 from confluent_kafka.admin import NewTopic
+from peers.capture.rig import TIMEOUT, await_recovery
 from peers.tablemodel.model import Change, Row
 
 if TYPE_CHECKING:

@@ -9,10 +9,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
-from peers.tablemodel import options
-from peers.tablemodel import readers
 import tidemark
 from peers.capture.rig import TIMEOUT
+from peers.tablemodel import options, readers
 from peers.tablemodel.model import Age, Change, Row, State, Timeline, require
 from peers.tablemodel.readers import EVERYTHING, FILTERS, Filter
 from peers.tablemodel.servers import Servers
