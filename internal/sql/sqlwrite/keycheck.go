@@ -123,15 +123,20 @@ func (k *keyCheck) eachStored(rows arrow.RecordBatch, visit func(arrow.RecordBat
 		if k.since[g.Target] == 0 { // the bucket was empty
 			continue
 		}
-		lookups.Go(func() error {
+		lookUp := func() error {
 			return k.service.o.Tables.Lookups.EachStoredIn(ctx, k.table, g.Rows, func(stored arrow.RecordBatch) error {
 				visiting.Lock()
 				defer visiting.Unlock()
 				return visit(stored)
 			})
-		})
+		}
+		if len(groups) == 1 { // a goroutine would cost more than the lookup of a row
+			err = lookUp()
+		} else {
+			lookups.Go(lookUp)
+		}
 	}
-	err = lookups.Wait()
+	err = cmp.Or(err, lookups.Wait())
 	if tableservice.KindOf(err) == tableservice.Precondition { // the table has other columns or another name
 		return conflict(k.table)
 	}

@@ -11,28 +11,33 @@ type acks struct {
 	failed chan struct{}
 	err    error // set before failed is closed
 
+	interrupt func()
+	starting  sync.Once
+	last      []func() error // run by finish
+
 	mu    sync.Mutex
 	steps []func() error
 }
 
 // startAcks calls interrupt, unless it is nil, when a batch has failed.
 func startAcks(interrupt func()) *acks {
-	a := &acks{queued: make(chan struct{}, maxPendingBatches), done: make(chan struct{}), failed: make(chan struct{})}
-	go func() {
-		defer close(a.done)
-		for range a.queued {
-			a.err = a.next()()
-			if a.err == nil {
-				continue
-			}
-			close(a.failed)
-			if interrupt != nil {
-				interrupt()
-			}
-			return
+	return &acks{queued: make(chan struct{}, maxPendingBatches), done: make(chan struct{}), failed: make(chan struct{}), interrupt: interrupt}
+}
+
+// run begins with the first step that is added.
+func (a *acks) run() {
+	defer close(a.done)
+	for range a.queued {
+		a.err = a.next()()
+		if a.err == nil {
+			continue
 		}
-	}()
-	return a
+		close(a.failed)
+		if a.interrupt != nil {
+			a.interrupt()
+		}
+		return
+	}
 }
 
 // next removes the oldest step.
@@ -50,6 +55,7 @@ func (a *acks) add(step func() error) error {
 	if err := a.failure(); err != nil {
 		return err
 	}
+	a.starting.Do(func() { go a.run() })
 	a.mu.Lock()
 	a.steps = append(a.steps, step)
 	a.mu.Unlock()
@@ -59,6 +65,9 @@ func (a *acks) add(step func() error) error {
 	}
 	return a.failure()
 }
+
+// addLast leaves a step to finish, and drain does not wait for it. A writer of one batch thus needs no second goroutine.
+func (a *acks) addLast(step func() error) { a.last = append(a.last, step) }
 
 // failure returns the error of a step that has failed already.
 func (a *acks) failure() error {
@@ -87,7 +96,13 @@ func (a *acks) drain() error {
 
 // finish waits for the remaining steps and returns the first failure.
 func (a *acks) finish() error {
+	a.starting.Do(func() { close(a.done) })
 	close(a.queued)
 	<-a.done
+	for _, step := range a.last {
+		if a.err == nil {
+			a.err = step()
+		}
+	}
 	return a.err
 }

@@ -94,6 +94,7 @@ func (s *Buckets) settleIfLocked(ctx context.Context, b protocol.Bucket) error {
 
 // WriteIfUnchanged is [Writer.Write] for rows of one bucket, with the table's newest schema. They replace or delete those of their
 // keys, unless one of these has changed from the offset since on. An error with [flightrpc.ReasonConflict] says so. lock may be empty.
+// Only [Writer.Close] waits for these rows.
 func (w *Writer) WriteIfUnchanged(ctx context.Context, to routing.Target, rows arrow.RecordBatch, changes []byte, since int64, lock string) error {
 	if err := w.admitBytes(kvtablet.BatchBytes(rows)); err != nil {
 		return err
@@ -114,10 +115,11 @@ func (w *Writer) WriteIfUnchanged(ctx context.Context, to routing.Target, rows a
 	if err != nil {
 		return err
 	}
-	return w.acks.add(func() error {
+	w.acks.addLast(func() error {
 		_, err := wait()
 		return err
 	})
+	return nil
 }
 
 func conflict(cause error) error {
