@@ -193,7 +193,17 @@ func TestADeleteErasesARecordAndTheLastRemovesTheFolder(t *testing.T) {
 	}
 }
 
-func TestARecordBehindTheEndIsNoObjectAndLeavesWithItsSegment(t *testing.T) {
+func TestARecordBehindTheEndIsNoObject(t *testing.T) {
+	disk := memfs.New()
+	writer, successor := asWriter(open(t, disk, "store")), open(t, disk, "store")
+	putWindows(t, writer, 0, 3)
+	require.NoError(t, successor.PutIfAbsent(t.Context(), windowKey(3), []byte("fence")))
+	require.ErrorIs(t, writer.PutIfAbsent(t.Context(), windowKey(3), []byte("late")), objstore.ErrExists)
+	require.NoError(t, successor.Delete(t.Context(), windowKey(3)))
+	require.Equal(t, windowKeys(0, 3), keysOf(t, open(t, disk, "store")))
+}
+
+func TestASegmentThatWasMadeAfterTheSealIsRemoved(t *testing.T) {
 	disk := memfs.New()
 	writer, successor := asWriter(open(t, disk, "store")), open(t, disk, "store")
 	putWindows(t, writer, 0, 17) // which fills the first segment
