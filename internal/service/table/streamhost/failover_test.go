@@ -331,12 +331,13 @@ func TestFencesOfANodeThatNeverComesBackAreRemovedByALaterHolderOfTheLease(t *te
 	})
 	second.kill(t, faults)
 	until(t, first, tookOver(2))
-	first.stop(t)
 	left := func() int {
 		page, err := bucket.Open().List(t.Context(), objstore.ListRequest{Prefix: streamcatalogPrefix(2)})
 		require.NoError(t, err)
 		return len(page.Objects)
 	}
+	require.Eventually(t, func() bool { return left() == 1 }, time.Minute, time.Millisecond) // the recovered object goes in the background
+	first.stop(t)
 	require.Equal(t, 1, left(), "the fence")
 
 	third := newStreamNodeOf(t, 3, storage, func() objstore.Store { return bucket.Open() })
