@@ -41,10 +41,10 @@ func TestStatementsThatRebuildATableWaitForEachOther(t *testing.T) {
 				statements = append(statements, "alter table t add primary key (id)")
 			}
 			answers := make(chan error)
-			for _, statement := range statements {
+			for id, statement := range statements {
 				go func() {
 					_, err := r.service.Run(r.ctx, Parse(statement, true), r.session)
-					answers <- errors.Join(err, r.writeNote(r.ctx, len(statement), "beside the others"))
+					answers <- errors.Join(err, r.writeNote(r.ctx, id, "beside the others"))
 				}()
 			}
 			for range statements {
