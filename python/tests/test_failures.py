@@ -35,6 +35,7 @@ class Failures(unittest.TestCase):
             "select absent(1)": "42883",
             "select 'x'::int": "22P02",
             "select '99999999999'::int": "22003",
+            "select 1000::decimal(5, 2)": "22003",
             "select 2147483647 + 1": "22003",
             "select 1 // (range - 500000) from range(1000000)": "22012",
         }.items():

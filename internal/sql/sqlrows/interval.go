@@ -71,6 +71,9 @@ func parseInterval(text []byte) (arrow.MonthDayNanoInterval, error) {
 			return arrow.MonthDayNanoInterval{}, errValue
 		}
 		rest = rest[len(part[0]):]
+		if !strings.HasSuffix(part[0], " ") && strings.IndexAny(rest, "+-") == 0 { // PostgreSQL takes 1h30m, but not 1h-30m
+			return arrow.MonthDayNanoInterval{}, errValue
+		}
 		if sign := part[1]; part[2] != "" {
 			sum.addClock(sign+part[2], sign+part[3], sign+"0"+part[4])
 		} else {

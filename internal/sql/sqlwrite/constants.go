@@ -151,6 +151,9 @@ func declined([]byte) []byte { return nil }
 
 var printedNumber = regexp.MustCompile(`^(-?[1-9]\d*(\.\d+)?|0(\.\d+)?|-0\.0*[1-9]\d*)$`)
 
+// localTime matches the dates and times that name no zone, as "epoch" does. A column with a zone would heed what their cast drops.
+var localTime = regexp.MustCompile(`^\s*(-?infinity|\d+-\d+-\d+[\d:. T]*(BC)?)\s*$`)
+
 func newAssignment(from sqlType, column arrow.Field, isPostgres bool) assignment {
 	source, err := from.field("")
 	isText := !from.isArray && (from.name == "text" || from.name == "varchar")
@@ -205,7 +208,7 @@ func conversion(from, to arrow.DataType) assignment {
 	case from.ID() == arrow.BOOL && rowcodec.IsText(to):
 		return onlyIf(func(text []byte) bool { return string(text) == "true" || string(text) == "false" }, unchanged)
 	case isDayOrInstant(from) && !isZoned(from) && isDayOrInstant(to):
-		return onlyIf(func(text []byte) bool { return !bytes.ContainsAny(text, "+ZU") && bytes.Count(text, []byte("-")) <= 2 }, unchanged)
+		return onlyIf(localTime.Match, unchanged)
 	case rowcodec.IsText(from) && rowcodec.IsText(to), isListOf(from, isExactNumber) && isListOf(to, arrowtext.IsNumber):
 		return unchanged
 	}

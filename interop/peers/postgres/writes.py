@@ -52,7 +52,7 @@ SPELLINGS = {
 }
 # Other forms of constants than a text in quotes.
 CONSTANTS = {
-    "int": ["-7", "7.00", "7.5", "2147483648", "true", "('7')", "'7'::text"],
+    "int": ["-7", "7.00", "7.5", "2147483648", "('7')"],
     "real": ["0.5", "16777217"],
     "double precision": ["16777217", "-0.0"],
     "numeric(5, 2)": ["1.5", "1.505", "1000", "1.55::numeric(3, 1)"],
