@@ -21,7 +21,7 @@ func TestASnapshotDescribesAClosedLogOnlyIfItWasTakenAtItsEnd(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, isDone(pending))
 		sources := []arrowbatch.Source{{ID: 9, Ranges: []arrowbatch.SourceRange{{Last: 11}}}}
-		require.Equal(t, logtablet.Final{End: 6, Sources: sources, UnsourcedEnd: 4}, final)
+		require.Equal(t, logtablet.Final{End: 6, Sources: sources, UnsourcedEnd: 4, LastBatches: map[int64]int64{}}, final)
 		require.NoError(t, r.Close(r.ctx))
 
 		storedFinal, isKnown := logtablet.StoredFinal(store, key, 6)

@@ -159,10 +159,20 @@ func (s *Service) settle(ctx context.Context, r *record) error {
 		}
 		return nil
 	})
-	if now := s.current(r); err == nil && now != nil && now.isRunning() {
-		_ = s.stop(ctx, now, &StopError{Reason: Cancelled}) // otherwise its worker does, before it would swap
+	if err != nil {
+		return err
 	}
-	return err
+	stop := func(ctx context.Context) error {
+		if now := s.current(r); now != nil && now.isRunning() {
+			return s.stop(ctx, now, &StopError{Reason: Cancelled})
+		}
+		return nil
+	}
+	if r.Node == nil && r.Changes == nil { // a node of release 0.11.0 would swap without the load
+		return repeat(ctx, stop)
+	}
+	_ = stop(ctx) // otherwise its worker does, before it would swap
+	return nil
 }
 
 // saveOutcome is needed although the proposer of the swap saves it too: the metadata shows the swap before that.

@@ -235,7 +235,7 @@ var errNoBatch = errors.New("the changes do not fit one batch")
 // the statement has twice.
 func (w *atomicWrite) store(repeated func(key string) error) error {
 	if w.rows == 0 {
-		return nil
+		return w.service.confirmUnchanged(w.ctx, w.table)
 	}
 	to, isOneBatch := w.onlyBucket()
 	if !isOneBatch {

@@ -86,9 +86,15 @@ func (a *Attempt) runLocked(ctx context.Context, former *tablecatalog.Table, wor
 	defer a.lock.close()
 	defer worker.Release()
 	defer a.memory.releaseKept()
-	if err := a.acquire(ctx, worker); err != nil {
+	err = a.lock.followTarget(func() error {
+		worker.Release() // a try for an earlier table may have left both
+		a.memory.release()
+		return a.acquire(ctx, worker)
+	})
+	if err != nil {
 		return failure(err, noRowChanged, false)
 	}
+	t = a.lock.target
 	a.memory.lockedTable = t
 	if t.Keyed() {
 		a.lock.giveUp = time.AfterFunc(maxLockedTime, func() { cancel(errTooManyConflicts) })

@@ -113,6 +113,7 @@ func (b *batch) finish(cause error) error {
 	if err == nil {
 		err = w.store(errChangedTwice)
 	}
+	err = w.service.conflictIfReplaced(w.table, err)
 	if err != nil && !MayHaveChanged(err) {
 		return failure(err, noRowChanged, false)
 	}

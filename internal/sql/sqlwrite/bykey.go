@@ -61,6 +61,7 @@ func (cw *constantWrite) changeByKey(ctx context.Context, a *Attempt, session Se
 		return nil, cw.refuseOrDecline(err, noRowChanged)
 	}
 	counts, err := c.run(given, session, len(sets))
+	err = s.conflictIfReplaced(t, err)
 	if err != nil && !MayHaveChanged(err) {
 		return nil, failure(err, noRowChanged, false)
 	}

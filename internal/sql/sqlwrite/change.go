@@ -250,8 +250,6 @@ func (c *change) Finish(cause error) (int64, error) {
 	err := cause
 	switch {
 	case err != nil:
-	case c.rows == 0:
-		err = w.service.confirmUnchanged(w.ctx, w.table)
 	case len(c.log.changed) > 0:
 		err = c.rebuildLog()
 	default:

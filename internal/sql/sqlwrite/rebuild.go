@@ -104,9 +104,18 @@ func (s *Service) afterOthers(ctx context.Context, t *tablecatalog.Table, unchan
 	return err
 }
 
-// lockLatest locks the load's target or, if that is replaced meanwhile, its successor. It keeps its place in the node's queue.
-// It frees the lock of a primary-key table again: that table's writers wait for the lock, and the swap would wait for them.
+// lockLatest locks the load's target, or its successor. It frees the lock of a primary-key table again: that table's writers wait for
+// the lock, and the swap would wait for them.
 func (l *load) lockLatest() error {
+	if err := l.followTarget(l.lock); err != nil || !l.target.Keyed() {
+		return err
+	}
+	return l.unlock()
+}
+
+// followTarget calls lock, and again for the successor if the target is replaced before the load has its lock. The load keeps its
+// place in the node's queue.
+func (l *load) followTarget(lock func() error) error {
 	s := l.service
 	for {
 		t, err := s.successor(l.target)
@@ -114,12 +123,7 @@ func (l *load) lockLatest() error {
 			return err
 		}
 		l.target = t
-		err = s.conflictIfReplaced(t, l.lock())
-		switch {
-		case isConflict(err) && !l.hasRecord:
-		case err == nil && t.Keyed():
-			return l.unlock()
-		default:
+		if err := s.conflictIfReplaced(t, lock()); !isConflict(err) || l.hasRecord {
 			return err
 		}
 	}

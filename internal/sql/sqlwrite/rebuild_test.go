@@ -81,3 +81,31 @@ func TestAReadWaitsUntilTheSwapOfALostStatementIsSaved(t *testing.T) {
 		require.NoError(t, <-planned)
 	})
 }
+
+func TestARetryThatWaitsForTheLockFollowsItsTableWhenThatIsReplacedAndDropped(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		old := r.create(partitioned)
+		holder := r.service.newLoad(r.ctx, old)
+		require.NoError(t, holder.lock())
+		var locked []*load
+		answer := make(chan error)
+		go func() {
+			answer <- r.service.Retry(r.ctx, noWorker{}, func(_ context.Context, a *Attempt) error {
+				if a.lock == nil {
+					return conflict(old)
+				}
+				locked = append(locked, a.lock)
+				return nil
+			})
+		}()
+		r.pass(time.Second)
+		r.swap()
+		retired, err := r.node.Catalog.ByID(old.ID)
+		require.NoError(t, err)
+		require.NoError(t, r.node.Catalog.Drop(r.ctx, retired))
+		holder.close()
+		require.NoError(t, <-answer)
+		require.Len(t, locked, 1)
+		require.Equal(t, r.table().ID, locked[0].target.ID)
+	})
+}
