@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -132,9 +133,9 @@ func TestWAL9_ARecordOverTheCapacityChangesNothing(t *testing.T) {
 	for i := range int64(5) {
 		q.add(1, i, 1000)
 	}
-	before := *q.walQueue
+	before := fmt.Sprintf("%#v", q.walQueue)
 	require.ErrorIs(t, q.submit(q.item(1, 5, 100), q.now, q.now), ErrOverCapacity)
-	require.Equal(t, before, *q.walQueue)
+	require.Equal(t, before, fmt.Sprintf("%#v", q.walQueue))
 	q.seal(q.now, q.now)
 	for _, g := range q.takeUploads()[:1] {
 		_, err := q.finish(g, q.now)
