@@ -27,6 +27,7 @@ func TestWhatIsLeftOfALogIsCleanedByWhoeverAsks(t *testing.T) {
 		require.Equal(c, before, c.bytesOf(5), "it is not closed: all of it is needed")
 		require.NoError(c, heir.Failover(c.Context(), 5))
 		placed := time.Now()
+		c.pass(time.Second) // the recovered objects are deleted in the background
 		heir.close()
 
 		require.Equal(c, []string{"1/2"}, c.walKeys(5), "the fence")
