@@ -12,6 +12,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
@@ -128,7 +129,8 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 		return nil, invalid("table " + table.Name + " has no primary key")
 	}
 	var writer flightrpc.Writer
-	if _, err := c.action(ctx, flightrpc.ActionInitWriter, struct{}{}, &writer); err != nil {
+	offering := metadata.AppendToOutgoingContext(ctx, flightrpc.AcceptCompressionHeader, "packed")
+	if _, err := c.action(offering, flightrpc.ActionInitWriter, struct{}{}, &writer); err != nil {
 		return nil, err
 	}
 	switch {

@@ -13,8 +13,11 @@ import (
 	"github.com/tidemark-io/tidemark/interop/server"
 )
 
-const queriedTables = `
-printf 'shop,item,count\nnorth,oar,8\nnorth,rope,3\nsouth,oar,1\n' | tidemark write shop.stock --create --primary-key shop,item --buckets 1
+// stockRows also undoes the last of the [statements].
+const stockRows = `
+printf 'shop,item,count\nnorth,oar,8\nnorth,rope,3\nsouth,oar,1\n' | tidemark write shop.stock --create --primary-key shop,item --buckets 1`
+
+const queriedTables = stockRows + `
 tidemark table create shop.typed --buckets 1 --primary-key id --schema 'id int64, small int8, huge uint64, ratio float32, price decimal(9, 2), ok bool, name string,
 	raw binary, day date, seen timestamp, tags list<string>, place struct<x: int32>, counts map<string, int32>'
 echo '{"id": 9007199254740993, "small": -1, "huge": 18446744073709551615, "ratio": 0.5, "price": 19.90, "ok": true, "name": "Bodø \"a\"", "raw": "oar",' \

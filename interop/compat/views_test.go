@@ -152,6 +152,9 @@ func TestReleasedViewsGoOnAndStatementsGetTheSameAnswers(t *testing.T) {
 
 		current.start(t, s)
 		u.requireViewsGoOn(s)
+		if u.released.isAtLeast("0.11.0") { // earlier ones have refused the UPDATE
+			current.script(t, s, "", stockRows)
+		}
 		requireAnswers(t, u.noted("answers"), answers(t, s, listener, "after"))
 		u.stopAndCheck(s)
 	})

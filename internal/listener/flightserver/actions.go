@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow/flight"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
@@ -52,6 +53,16 @@ func withoutResult[Body any](run func(context.Context, Body) error) func(context
 	return func(ctx context.Context, body Body) (empty, error) { return empty{}, run(ctx, body) }
 }
 
+// initWriter answers with may_pack only to a client that knows packed columns. Others copy the whole answer into their command to append.
+func initWriter(s *tableservice.Service) func(context.Context) (flightrpc.Writer, error) {
+	return func(ctx context.Context) (flightrpc.Writer, error) {
+		w, err := s.Writes.InitWriter(ctx)
+		accepted := metadata.ValueFromIncomingContext(ctx, flightrpc.AcceptCompressionHeader)
+		w.MayPack = w.MayPack && slices.Contains(accepted, "packed")
+		return w, err
+	}
+}
+
 func describeTable(s *tableservice.Service) func(context.Context, flightrpc.DescribeTable) (flightrpc.DescribedTable, error) {
 	return func(ctx context.Context, body flightrpc.DescribeTable) (flightrpc.DescribedTable, error) {
 		t, err := s.Catalog.Describe(ctx, body)
@@ -74,7 +85,7 @@ func listNodes(s *tableservice.Service) func(context.Context) (flightrpc.Nodes, 
 
 func tableActions(s *tableservice.Service) map[string]Action {
 	return map[string]Action{
-		flightrpc.ActionInitWriter:      NewAction("Allocate an id for an idempotent writer: {}", withoutBody(s.Writes.InitWriter)),
+		flightrpc.ActionInitWriter:      NewAction("Allocate an id for an idempotent writer: {}", withoutBody(initWriter(s))),
 		flightrpc.ActionListOffsets:     NewAction("Find an offset: {bucket, spec: {kind, timestamp}}", s.Buckets.ListOffsets),
 		flightrpc.ActionDescribeBucket:  NewAction("Get a bucket's offsets and size: {bucket}", s.Buckets.DescribeBucket),
 		flightrpc.ActionFindLeader:      NewAction("Get a bucket's leader: {bucket}", s.Buckets.FindLeader),
