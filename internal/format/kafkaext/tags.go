@@ -60,9 +60,8 @@ const (
 
 // Tagged fields of the requests about transactions.
 const (
-	// FencedMarkersTag is an empty field of WriteTxnMarkers. Its sender completes no transaction in a coordinator epoch in which one
-	// of that transaction's markers got no answer. Without it, a leader of release 0.10.0 asks the sender to confirm each marker.
-	FencedMarkersTag = 0x544d80
+	// 0x544d80 is not free: release 0.11.0 sends it with WriteTxnMarkers.
+
 	// OpenedBelowTag has an offset as a varint, for transactions whose markers were lost with a WAL store. A marker of WriteTxnMarkers
 	// ends only a transaction that began below it. DescribeProducers shows such a transaction as ended only once its marker is durable.
 	OpenedBelowTag = 0x544d81

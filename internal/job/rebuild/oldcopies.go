@@ -43,7 +43,7 @@ func (s *Service) keepDiscarded() time.Duration {
 }
 
 // discardEarlierCopies adds to the swap of a routine rebuild that the old tables of earlier ones are discarded, and that those beyond
-// the limits expire. writers are those of old. A writer that has reached a table has no open question to an earlier one.
+// the limits expire. writers have written to old. A writer that has reached a table has no open question to an earlier one.
 func (a *attempt) discardEarlierCopies(old *tablecatalog.Table, writers map[int64]bool, swap *tablecatalog.Change) {
 	view := a.o.Meta.View()
 	if !a.record.isRoutine() || view.Level() < meta.LevelRelease0120 {

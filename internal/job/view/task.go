@@ -38,8 +38,6 @@ type task struct {
 	DropsExpired bool `json:"drops_expired,omitempty"`
 	// InheritedColumns asks for the program of an heir, and Program is then the former view's. A star then stands for these columns of each source.
 	InheritedColumns map[string][]string `json:"inherited_columns,omitempty"`
-	// AllowsUnions is always set, for a plan that is forwarded to a node of release 0.10.0. Without it, that gives a UNION ALL the plan full.
-	AllowsUnions bool `json:"allows_unions,omitempty"`
 	// ProposedView stands for the stored plain view of its name.
 	ProposedView *tablecatalog.PlainView `json:"proposed_view,omitempty"`
 
@@ -171,7 +169,6 @@ func (sw *sqlWorkers) plan(ctx context.Context, name string, d *definition) (*ar
 	var out output
 	planning := d.withText(task{Op: opPlan, PrimaryKey: d.PrimaryKey, NullKeys: d.NullKeys, InheritedColumns: d.inheritedColumns})
 	planning.ProposedView = d.proposedView
-	planning.AllowsUnions = true
 	planning.DropsExpired = d.DropsExpired
 	if d.inheritedColumns != nil {
 		_, former, err := sw.definitions.lookUp(name)

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
-	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 )
 
@@ -126,7 +125,6 @@ func (c *call) writeMarkerAtLeaders(ctx context.Context, m kmsg.WriteTxnMarkersR
 	for leader, proxied := range c.zoned().byLeader(t, refused) {
 		m.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: t.Name, Partitions: proxied}}
 		req := &kmsg.WriteTxnMarkersRequest{Version: c.version, Markers: []kmsg.WriteTxnMarkersRequestMarker{m}}
-		req.UnknownTags.Set(kafkaext.FencedMarkersTag, nil) // or a leader of release 0.10.0 would ask this node, as if it were the coordinator
 		resp, err := req.RequestWith(ctx, c.peer(leader))
 		if err != nil || len(resp.Markers) != 1 || len(resp.Markers[0].Topics) != 1 {
 			continue

@@ -23,13 +23,13 @@ const ActionReadConstants = "read_constants"
 
 // Constants are the values that a statement assigns to columns, as _server/worker/constants.py finds them.
 type Constants struct {
-	// Name is that of the table.
+	// Name is the name of the table.
 	Name string `json:"name"`
 	// Constants has the SQL of the values, by their columns. Some may be other expressions.
 	Constants map[string][]string `json:"constants"`
 	// Parameters are the values of $1, $2 and so on.
 	Parameters []ConstantParameter `json:"parameters"`
-	// Zone is that of the times without an offset.
+	// Zone is the time zone of the times without an offset.
 	Zone       string `json:"zone"`
 	IsPostgres bool   `json:"is_postgres"`
 }

@@ -72,7 +72,7 @@ func (e *KeyEvidence) form() (_ keyForm, isRelated bool) {
 // UseKeyEvidence makes [Converter.Assemble] consult and update evidence that outlives the converter.
 func (c *Converter) UseKeyEvidence(e *KeyEvidence) { c.keyEvidence = e }
 
-// learnKeyForm compares the keys of some records with their rows, which are all that the assembly has so far. columns are those of
+// learnKeyForm compares the keys of some records with their rows, which are all that the assembly has so far. columns are the fields of
 // the primary key that a key must give. Debezium's keys have their own checks.
 func (a *assembly) learnKeyForm(ctx context.Context, columns []arrow.Field) {
 	if a.debezium() {

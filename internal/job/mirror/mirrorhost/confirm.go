@@ -48,7 +48,7 @@ func (p *pass) awaitConfirmed(ctx context.Context, groups []*group, since time.T
 	return confirmed
 }
 
-// isConfirmedWithin goes by the state alone for a node of release 0.10.0, which reports no age.
+// isConfirmedWithin reports whether a partition is being mirrored, and was confirmed at most d ago.
 func isConfirmedWithin(p mirrorapi.Partition, d time.Duration) bool {
 	return p.State == mirrorapi.Mirroring && p.ConfirmedAgoMs <= d.Milliseconds()
 }

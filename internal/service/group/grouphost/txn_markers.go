@@ -111,7 +111,6 @@ func (h *TxnHost) requestMarkers(ctx context.Context, node int32, id string, m p
 		marker.Topics = append(marker.Topics, kmsg.WriteTxnMarkersRequestMarkerTopic{Topic: topic, Partitions: indexes})
 	})
 	req := &kmsg.WriteTxnMarkersRequest{Version: 2, Markers: []kmsg.WriteTxnMarkersRequestMarker{marker}}
-	req.UnknownTags.Set(kafkaext.FencedMarkersTag, nil)
 	resp, err := h.options.Request(ctx, node, req)
 	if err != nil {
 		if !m.EpochBumped && m.OpenedBelow == 0 { // a leader refuses the late copy of any other marker by its producer epoch or offset

@@ -36,6 +36,20 @@
 //
 // The order in step 2 closes the race: either the drain sees the count, or the write sees the pause.
 //
+// # Example: the acknowledgement of an append, from the store to the client
+//
+//  1. The object store confirms the PUT of a WAL object, or a directory has synced it to its journal. Once all earlier objects are
+//     durable too, the WAL's writer calls the callback of each record in it.
+//  2. That callback is the stream's. It makes the record readable, and only then completes the record's stream.Ack. So a client that
+//     has its answer can read its rows.
+//  3. The tablet has wrapped that Ack in a logtablet.Pending, which adds the offsets of the batches.
+//  4. The writer's sink has wrapped the Pending in a function of the type durable. For a bucket on another node, that function waits
+//     for the leader's answer instead.
+//  5. The writer's acks queue calls these functions one after the other, in the order of submission, and passes each result to
+//     [WriterOptions].Appended or Routed. The first failure ends the queue.
+//  6. The Flight listener puts the result into its own queue, whose goroutine sends it. So a client that reads no answers
+//     does not hold up step 5.
+//
 // # Details
 //
 // A written zstd batch is decompressed once, for both validation and statistics. Columns that need no cast are stored as they

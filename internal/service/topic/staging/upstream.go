@@ -40,7 +40,7 @@ type upstream struct {
 
 	conn        net.Conn // set before the first request is in sent
 	correlation int32    // the writer's
-	// leaderStarted is the latest time at which the leader's clock can have shown 0. It stays nil with a leader of release 0.10.0.
+	// leaderStarted is the latest time at which the leader's clock can have shown 0. It is nil until the leader has said so.
 	leaderStarted atomic.Pointer[time.Time]
 
 	unfinished atomic.Int32

@@ -60,7 +60,7 @@ def _survives(column: pa.ChunkedArray) -> bool:
 def from_pandas(
     frame: Any, types: dict[str, pa.DataType], takes_column: Callable[[str], bool], index: bool
 ) -> pa.Table:
-    """types are those of the table's columns. takes_column tells which levels of the index fit."""
+    """types has the type of each of the table's columns. takes_column tells which levels of the index fit."""
     names = [str(name) for name in frame.columns]
     columns = [_from_series(name, frame.iloc[:, i], types.get(name)) for i, name in enumerate(names)]
     table = pa.table(columns, names=names)

@@ -84,7 +84,7 @@ def engine_for(connection: Connection, progress: bool) -> Engine:
 
 
 def _refuse_cut(reason: str) -> None:
-    """With a cut value, a condition matches other rows, and a key is that of another row."""
+    """With a cut value, a condition matches other rows, and a key names another row."""
     raise InvalidError(f"{reason}, so UPDATE could store other values, and DELETE could remove other rows. Use `tidemark delete` or `table rebuild --where`")
 
 

@@ -62,7 +62,7 @@ class _Time:
 
 
 def check_constants(statement: Statement, schemas: list[pa.Schema], parameters: Any, is_postgres: bool = False) -> None:
-    """Raises InvalidError with the way to write the constant. schemas are those of the statement's tables."""
+    """Raises InvalidError with the way to write the constant. schemas describe the statement's tables."""
     types = _column_types(statement, schemas)
     if not types:
         return

@@ -30,7 +30,7 @@ _ESTIMATE_SECONDS = 2
 
 
 def _register(cursor: duckdb.DuckDBPyConnection, name: str, schema: pa.Schema, rows: _CountingTable) -> str:
-    """Returns a query for the rows of a table, whose own columns are those of the schema."""
+    """Returns a query for the rows of a table, whose own columns are described by the schema."""
     cursor.register(name, rows)
     values = select_list(schema)
     if values is None:
@@ -65,7 +65,7 @@ def select_rows(
 def select_counted(
     cursor: duckdb.DuckDBPyConnection, prefix: str, source: Source, report_cut: Callable[[str], None]
 ) -> str:
-    """Returns a query for rows that a statement only counts. Like a lake's files, they are those of this moment."""
+    """Returns a query for rows that a statement only counts. Like a lake's files, they show the table as it is now."""
     shown = readable(source)
     try:
         state = PinnedCount(shown)

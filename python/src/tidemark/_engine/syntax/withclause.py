@@ -26,7 +26,7 @@ class _Named:
 def inlined(query: Node) -> list[Node]:
     """Returns the query with subqueries in place of the names, so that each BASE_TABLE is a table that it reads.
 
-    Any further trees are those of queries that are used too often or too deep. In their place is a node of the type NAMED.
+    Any further trees stand for queries that are used too often or too deep. In their place is a node of the type NAMED.
     """
     apart = [_Named(query, [], {})]
 

@@ -171,7 +171,7 @@ def _table_named(tree: Tree, name: str) -> Node:
 
 
 def _is_column_of(column: Node, table: str, columns: set[str]) -> bool:
-    """A name without a table is that of only one, since DuckDB refuses the query otherwise."""
+    """A column name without its table belongs to only one table, since DuckDB refuses the query otherwise."""
     return column.column in columns and [part.lower() for part in column.column_names[:-1]] in ([], [table])
 
 

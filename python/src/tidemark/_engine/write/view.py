@@ -69,7 +69,7 @@ def with_column_names(query: str, view: str, names: list[str] | None) -> str:
 def standalone_query(
     query: str, cursor: duckdb.DuckDBPyConnection, search_path: list[str], own_names: Collection[str]
 ) -> str:
-    """cursor has the session's settings. own_names are those of its views, macros and frames, in lower case."""
+    """cursor has the session's settings. own_names are the names of its views, macros and frames, in lower case."""
     _check_names(query, search_path, own_names)
     names = " ".join([*KEPT_SETTINGS, *_REFUSED_SETTINGS])
     usual = {*evaluate(_SETTINGS, names), ("TimeZone", "Etc/UTC")}

@@ -1,4 +1,4 @@
-"""The rules for regular expressions. DuckDB's are those of RE2, which refuses most of what else PostgreSQL's have."""
+"""The rules for regular expressions. DuckDB uses RE2, which refuses most of what else PostgreSQL's have."""
 
 import re
 from contextlib import suppress

@@ -1,6 +1,6 @@
 """The columns of the tables in pg_catalog and information_schema, as PostgreSQL 15 has them.
 
-Columns are grouped under their type. A value after = is that of rows which give none; otherwise it is null, or false.
+Columns are grouped under their type. A value after = is the default for rows which give none; otherwise it is null, or false.
 relhasoids, proisagg and proiswindow are of earlier releases, whose psql asks for them.
 """
 

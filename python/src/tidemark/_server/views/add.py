@@ -35,7 +35,7 @@ class _Total:
 
 
 def plan_totals(session: Session, shape: Shape, result: Relation, names: list[str]) -> Totals:
-    """names are those of the result. Raises UnsupportedError unless the query consists of such totals."""
+    """names are the result's column names. Raises UnsupportedError unless the query consists of such totals."""
     select = result.select
     main = shape.reads[0]
     if select is None or select.groups is None:

@@ -17,7 +17,7 @@ _TOLERANCES = {"DOUBLE": 1e-9, "FLOAT": 1e-5}
 
 class Comparison:
     def __init__(self, session: Session, types: dict[str, str], unique: list[str]) -> None:
-        """types are those of the columns, and unique those that tell the rows apart. All names are quoted."""
+        """types has the type of each column, and unique the columns that tell the rows apart. All names are quoted."""
         self._session = session
         self._types = types
         self._floats = [name for name, kind in types.items() if kind in _TOLERANCES]

@@ -415,7 +415,7 @@ class Round:
 
 
 def _matching(rows: str, values: list[str], table: str, columns: list[str]) -> str:
-    """Returns a query for the rows whose values are those of a row of a table."""
+    """Returns a query for the rows whose values equal the values of a row of a table."""
     names = [f'"{INTERNAL}v{at}"' for at in range(len(values))]
     wanted = ", ".join(f"{quote_name(column)} AS {name}" for column, name in zip(columns, names, strict=True))
     are_equal = " AND ".join(f"{value} IS NOT DISTINCT FROM {name}" for value, name in zip(values, names, strict=True))

@@ -44,7 +44,7 @@ class PlainViewWrite:
         return PlainViewWrite(engine, target) if target and target.command == CREATE_PLAIN_VIEW else None
 
     def compute(self, run: Run, parameters: Any) -> tuple[Document, Rows]:
-        """There are no rows, but their schema is that of the view."""
+        """There are no rows, but they have the view's schema."""
         engine, target = self._engine, self._target
         names = [*map(full_name, engine.catalog.list_tables()), *engine.catalog.list_views({target.path[-1].lower()})]
         name, _ = resolve(target, names, engine.search_path())
