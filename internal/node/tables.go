@@ -41,13 +41,18 @@ func checkFlight(c Config) error {
 	return err
 }
 
+// announcer returns the Announce of the node's read lease, or nil if it is in no cluster.
+func (n *metaStage) announcer() func() {
+	if lease := n.cluster.ReadLease(); lease != nil {
+		return lease.Announce
+	}
+	return nil
+}
+
 // openTables starts following the buckets in the metadata log. They open in the background.
 func (n *storageStage) openTables(context.Context) error {
 	c := n.config
-	var announce func()
-	if lease := n.cluster.ReadLease(); lease != nil {
-		announce = lease.Announce
-	}
+	announce := n.announcer()
 	rules := lakehost.Rules{Meta: n.meta}
 	n.tables = tablecatalog.New(n.meta, tablecatalog.Options{Prepare: n.prepareTables, CheckLake: rules.CheckTable, RenumberLake: rules, Announce: announce})
 	n.lakeCache = n.newLakeCache()

@@ -65,12 +65,12 @@ func initWriter(s *tableservice.Service) func(context.Context) (flightrpc.Writer
 
 func describeTable(s *tableservice.Service) func(context.Context, flightrpc.DescribeTable) (flightrpc.DescribedTable, error) {
 	return func(ctx context.Context, body flightrpc.DescribeTable) (flightrpc.DescribedTable, error) {
-		t, err := s.Catalog.Describe(ctx, body)
+		t, err := s.Catalog.DescribeToRead(ctx, body)
 		if err != nil {
 			return flightrpc.DescribedTable{}, err
 		}
 		t.SQLColumns = s.Feeds.SQLColumns(t.Name)
-		t.ReadWarnings = s.Feeds.ReadWarnings(ctx, t.Name)
+		t.ReadWarnings = append(t.ReadWarnings, s.Feeds.ReadWarnings(ctx, t.Name)...)
 		t.DeleteWarnings = s.Feeds.DeleteWarnings(ctx, t.Name)
 		return t, nil
 	}

@@ -24,6 +24,18 @@ func LockHolder(view *meta.State, id meta.TableID) string {
 	return string(stored.Value)
 }
 
+// CommittingLoad returns the load whose commit into a table may be on its way to the metadata. In a cluster, a load proposes that only
+// while it has the table's lock and a staged table. One that has started a rebuild commits by the swap instead.
+func CommittingLoad(view *meta.State, id meta.TableID) (Load, bool) {
+	holder := LockHolder(view, id)
+	if holder == "" {
+		return Load{}, false
+	}
+	l, found := FindLoad(view, holder)
+	_, isStaged := view.Table(holder)
+	return l, found && isStaged && !l.IsCommitted() && l.Swaps == 0
+}
+
 // Lock gives a load the lock of a table, provided that this is free. The change must also store the load.
 func (c *Change) Lock(l *Load, id meta.TableID) {
 	l.Locked = id

@@ -222,12 +222,29 @@ func (l *load) commit(rows int64) error {
 	if err := l.checkSpace(); err != nil {
 		return err
 	}
+	if err := l.announceCommit(); err != nil {
+		return err
+	}
 	for deadline := time.Now().Add(conflictWait); time.Now().Before(deadline); {
 		if err := l.tryCommit(rows); !errors.Is(err, meta.ConfigConflict) {
 			return err
 		}
 	}
 	return errTooManyConflicts
+}
+
+// announceCommit shows the other nodes, by the lock, that a commit may be on its way. That can arrive after this node is lost, and
+// after its client has asked them whether the rows are there.
+func (l *load) announceCommit() error {
+	announce := l.service.o.Announce
+	if announce == nil {
+		return nil
+	}
+	if err := l.lock(); err != nil {
+		return err
+	}
+	announce()
+	return nil
 }
 
 // checkSpace refuses a load whose second copy does not fit on the disk. After the commit, the target would be left with a part of it.

@@ -521,6 +521,43 @@ type fakePeer struct {
 
 func (p fakePeer) Action(context.Context, string, any, any) error { return p.err }
 
+// withLostPeers returns a service of the rig's node that gets no answer from any other.
+func (r *rig) withLostPeers() *tableservice.Service {
+	n := r.node
+	tables := tableservice.New(tableservice.Options{
+		NodeID: r.service.o.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, Now: n.Now,
+		Address: func(int32) string { return "lost" }, Peers: fakePeers{err: new(errors.New("connection refused"))},
+	})
+	r.t.Cleanup(tables.Close)
+	return tables
+}
+
+func TestADescriptionRefusesReadsWhileAnInterruptedLoadCannotEnd(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(partitioned)
+		finish := r.interrupt()
+		described, err := r.service.o.Tables.Catalog.DescribeToRead(r.ctx, flightrpc.DescribeTable{Name: "t"})
+		require.NoError(t, errors.Join(err, finish()))
+		require.NotEmpty(t, described.Buckets)
+		require.Contains(t, described.ReadWarnings.Refusal(), "interrupted")
+	})
+}
+
+func TestInAClusterALoadAnnouncesItsLockBeforeItCommits(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		table := r.create(partitioned)
+		var isAnnounced bool
+		r.service.o.Announce = func() { _, isAnnounced = tablecatalog.CommittingLoad(r.node.Meta.View(), table.ID) }
+		for range 4 { // the later ones share a staged table
+			isAnnounced = false
+			r.expect(threeRows, ok)
+			require.True(t, isAnnounced)
+			require.False(t, r.isLocked())
+		}
+		require.Len(t, r.rows("t"), 4*len(allThree))
+	})
+}
+
 func TestALoadCountsAsInterruptedOnceItsNodeIsUnreachableOrHasRestarted(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		r.create(partitioned)

@@ -3,6 +3,7 @@ package sqlwrite
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -11,10 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
 	"github.com/tidemark-io/tidemark/objstore/mem"
@@ -53,6 +56,79 @@ func TestEveryOrderOfALoadAndItsTakeover(t *testing.T) {
 			w.Failf("the table has %v after the answer %v", stored, answer)
 		case answer != nil && !w.HasSchedule():
 			w.Failf("without a fault: %v", answer)
+		}
+	})
+}
+
+// A client that has lost the node of its INSERT repeats that if it does not find the rows.
+func TestEveryOrderOfALoadAndAReadAfterItsNodeIsLost(t *testing.T) {
+	t.Run("planned", func(t *testing.T) {
+		exploreReadOfLostLoad(t, func(ctx context.Context, tables *tableservice.Service) (int64, error) {
+			counted, err := tables.Plans.Count(ctx, "t", flightrpc.Selection{})
+			return counted.Rows, err
+		})
+	})
+	t.Run("own tickets", func(t *testing.T) { exploreReadOfLostLoad(t, countDescribedRows) })
+}
+
+// countDescribedRows asks each bucket of a description, as package tableclient does.
+func countDescribedRows(ctx context.Context, tables *tableservice.Service) (rows int64, _ error) {
+	described, err := tables.Catalog.DescribeToRead(ctx, flightrpc.DescribeTable{Name: "t"})
+	if err != nil {
+		return 0, err
+	}
+	if refusal := described.ReadWarnings.Refusal(); refusal != "" {
+		return 0, errors.New(refusal)
+	}
+	for _, p := range described.Buckets {
+		state, err := tables.Buckets.BucketState(ctx, p.Bucket)
+		if err != nil {
+			return 0, err
+		}
+		rows += state.HighWatermark
+	}
+	return rows, nil
+}
+
+// A is a process of another node than the buckets' leader, which serves the read.
+func exploreReadOfLostLoad(t *testing.T, count func(context.Context, *tableservice.Service) (int64, error)) {
+	const node = hosttest.NodeID + 1
+	orders.Explore(t, orders.Bound{Faults: 1}, func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), mem.New())
+		leader := newRig(w.T, n, n.Meta, n.Catalog)
+		leader.create(partitioned)
+		registered, err := n.Meta.Do(leader.ctx, meta.RegisterNode{Node: node, ExpectedEpoch: -1})
+		require.NoError(w.T, err)
+		o := leader.connect(w.OpenLog("A", metadata)).service.o
+		o.NodeID, o.Names = node, nil
+		o.NodeEpoch = func() int64 { return int64(registered.ID) }
+		o.Announce = func() {} // the reader catches up
+		reader := leader.withLostPeers()
+
+		w.Step("A", "inserts into three partitions", func(ctx context.Context) {
+			_, _ = New(o).Run(ctx, Parse(threeRows, true), leader.session) // the client gets no answer
+		})
+		var shown int64
+		var refusal error
+		w.StepWithoutFaults("C", "loses A, and reads", func(ctx context.Context) {
+			require.NoError(w.T, errors.Join(o.Meta.Close(), n.Meta.CatchUp(ctx)))
+			shown, refusal = count(ctx, reader)
+		})
+		w.StepWithoutFaults("B", "takes the load over", func(ctx context.Context) {
+			require.NoError(w.T, n.Meta.CatchUp(ctx))
+			leader.takeOver(ctx)
+		})
+		w.Settle()
+		require.NoError(w.T, n.Meta.CatchUp(leader.ctx))
+		leader.takeOver(leader.ctx)
+		switch stored := leader.rows("t"); {
+		case refusal != nil:
+			w.Failf("the read has failed: %v", refusal)
+		case shown != int64(len(stored)):
+			w.Failf("the read has shown %d rows, and now the table has %v", shown, stored)
+		case shown == 0 && !w.HasSchedule():
+			w.Failf("without a fault, the table has no rows")
 		}
 	})
 }

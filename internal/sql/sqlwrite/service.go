@@ -99,7 +99,9 @@ type Options struct {
 	Readers func(name string) ([]string, error)
 	// SaveCatalog returns once the object store's copy of the metadata has everything that this node has applied.
 	SaveCatalog func(context.Context) error
-	Memory      Memory
+	// Announce returns once other nodes answer no read without the metadata that this one has. It is nil on a node that is alone.
+	Announce func()
+	Memory   Memory
 	// SortDir holds the temporary files in which the keys of large statements are sorted. If it is empty, memory does.
 	SortDir string
 	Log     *slog.Logger

@@ -129,6 +129,38 @@ func TestPostgres_AnotherNodeDropsTheRowsThatADeadOneHasStaged(t *testing.T) {
 	}, testTimeout, poll)
 }
 
+func TestPostgres_TheFirstReadOfAGoClientHasAllRowsThatADeadNodeHasCommitted(t *testing.T) {
+	t.Parallel()
+	const lines = 4 * stagedLines // which are appended in several writes
+	machines := nodetest.NewCluster(t, 2)
+	nodetest.ShareStore(machines)
+	survivor := startTablesOn(t, machines[1])
+	f := startPostgresWithLog(t, machines[0])
+	table, err := survivor.DescribeTable(survivor.ctx, "t")
+	require.NoError(t, err)
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_, _ = f.db.PgConn().CopyFrom(f.ctx, strings.NewReader(strings.Repeat("7\t"+strings.Repeat("x", 1000)+"\n", lines)), "copy t from stdin") // it is cut off
+	}()
+	require.Eventually(t, func() bool {
+		return slices.ContainsFunc(table.Buckets, func(p protocol.Placement) bool {
+			state, err := survivor.DescribeBucket(survivor.ctx, p.Bucket)
+			return err == nil && state.HighWatermark > 1
+		})
+	}, testTimeout, time.Millisecond)
+	machines[0].CutPower(nodetest.Cut{Keep: 1})
+	<-ended
+
+	var rows int64
+	reader := survivor.reader(tableclient.ReadOptions{Columns: []string{"id"}})
+	for reader.Next() {
+		rows += reader.RecordBatch().NumRows()
+	}
+	require.NoError(t, reader.Err())
+	require.EqualValues(t, 1+lines, rows)
+}
+
 func TestPostgres_AStoppingServerWaitsForTheCommitOfAClientThatHasWritten(t *testing.T) {
 	t.Parallel()
 	f := startPostgresWithLog(t, nodetest.New(t))

@@ -21,6 +21,8 @@ const (
 	parts = 3
 	// A client inserts rows while it has fewer than fewRows.
 	fewRows = 4
+	// forwardedWrite is far longer than a bucket's leader takes to store a batch that a node has passed on before it was killed.
+	forwardedWrite = 10 * time.Second
 )
 
 // changedNothing matches the errors which promise that their statement has no effect.
@@ -49,6 +51,8 @@ type statement struct {
 	selects     func(row) bool
 	change      func(row) (row, bool)
 	needsWorker bool
+	// isOneBatch is set for an INSERT whose rows go to one bucket.
+	isOneBatch bool
 }
 
 func (s statement) appliedTo(rows []row) (after []row) {
@@ -100,7 +104,8 @@ func (c *client) choose() statement {
 	if len(c.rows) < fewRows {
 		added := []row{c.newRow(), c.newRow(), c.newRow()}
 		values := strings.NewReplacer("] [", "), (", "[[", "(", "]]", ")").Replace(fmt.Sprint(added))
-		return statement{text: "insert into " + name + " values " + values, added: added}
+		spansPartitions := len(c.table.options.PartitionBy) > 0 && slices.ContainsFunc(added, func(r row) bool { return r.part != added[0].part })
+		return statement{text: "insert into " + name + " values " + values, added: added, isOneBatch: !spansPartitions}
 	}
 	chosen := c.rows[c.random.IntN(len(c.rows))]
 	where := fmt.Sprintf(" where owner = %d and id %% 3 = %d", c.owner, chosen.id%3)
@@ -161,6 +166,11 @@ func (c *client) execute(s statement, stored *contents) {
 		c.unanswered.Add(1)
 		c.maybe = s.appliedTo(c.rows)
 		c.isInDoubt = true
+		// This alone may take effect after a read has missed it. It leaves no record in the metadata, so while it is on its way to
+		// its leader or from there to the store, a reader has nothing to wait for.
+		if s.isOneBatch && len(c.Nodes) > 1 {
+			time.Sleep(forwardedWrite)
+		}
 	}
 	c.t.Logf("%s: %v", s.text, err)
 }

@@ -148,6 +148,22 @@ func (s *Catalog) Describe(ctx context.Context, body flightrpc.DescribeTable) (f
 	return flightrpc.DescribedTable{Table: t, OmittedBuckets: omitted}, err
 }
 
+// DescribeToRead is [Catalog.Describe] for a client, which may make its own tickets from the description of all buckets. That therefore
+// waits for the statements that have lost their client or their node. If one stays open, the result refuses reads, but still serves
+// those who want to examine or drop the table.
+func (s *Catalog) DescribeToRead(ctx context.Context, body flightrpc.DescribeTable) (described flightrpc.DescribedTable, err error) {
+	if err := s.access.authorizeRead(ctx, flightrpc.ActionDescribeTable, body.Name); err != nil {
+		return described, err
+	}
+	if body.MaxBuckets == 0 {
+		if open := s.access.awaitLostStatements(ctx, protocol.FullName(body.Name)); open != nil {
+			described.ReadWarnings = flightrpc.ReadWarnings{{Message: Message(open), Refusal: Message(open)}}
+		}
+	}
+	described.Table, described.OmittedBuckets, err = s.describeNewest(body.Name, body.MaxBuckets)
+	return described, err
+}
+
 // FindPartitions returns the buckets of the partitions with some keys. It creates none.
 func (s *Catalog) FindPartitions(ctx context.Context, body flightrpc.FindPartitions) (flightrpc.FoundPartitions, error) {
 	found := flightrpc.FoundPartitions{Buckets: []protocol.Placement{}}

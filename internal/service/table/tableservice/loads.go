@@ -11,8 +11,12 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
 
-// interruptedLoadWait is how long a read or a statement waits for the loads of its table that have lost their clients.
-const interruptedLoadWait = 30 * time.Second
+const (
+	// interruptedLoadWait is how long a read or a statement waits for the loads of its table that have lost their clients.
+	interruptedLoadWait = 30 * time.Second
+	// lostNodePoll is how often a node that has not answered is asked again. If it is back, its statement may be waiting for the read.
+	lostNodePoll = time.Second
+)
 
 // AwaitLoads returns once the loads into a table that this node knows as committed have ended or stopped. It checks no rights.
 func (s *Access) AwaitLoads(ctx context.Context, id meta.TableID) error {
@@ -39,16 +43,29 @@ func (s *Access) awaitLoads(ctx context.Context, loads []tablecatalog.Load) erro
 	return nil
 }
 
-// interruptedLoads returns the appending loads into a table that have lost their client or their node. Each lookup calls it.
+// interruptedLoads returns the loads whose rows may still reach a table, and that have lost their client or their node.
 func (s *Access) interruptedLoads(ctx context.Context, name string) []tablecatalog.Load {
 	view := s.meta.View()
 	t, exists := view.Table(name)
 	if !exists {
 		return nil
 	}
-	return slices.DeleteFunc(s.appendingLoads(view, t.ID), func(l tablecatalog.Load) bool {
-		return !l.IsInterrupted && l.HasLiveNode(view) && !s.nodes.isUnreachable(ctx, l.Node)
-	})
+	loads := s.appendingLoads(view, t.ID)
+	if l, found := tablecatalog.CommittingLoad(view, t.ID); found {
+		loads = append(loads, l)
+	}
+	return slices.DeleteFunc(loads, func(l tablecatalog.Load) bool { return !l.IsInterrupted && !s.hasLostNode(ctx, l) })
+}
+
+// hasLostNode reports whether the process that runs a load's statement has ended, is fenced or does not answer.
+func (s *Access) hasLostNode(ctx context.Context, l tablecatalog.Load) bool {
+	if !l.HasLiveNode(s.meta.View()) || s.nodes.isUnreachable(ctx, l.Node) {
+		return true
+	}
+	if l.Node != s.nodes.self() {
+		s.catchUp(ctx) // a later process may have answered, and that has registered before
+	}
+	return !l.HasLiveNode(s.meta.View())
 }
 
 // isUnreachable notices a killed node in the seconds before it is fenced. It reports false for a node without a Flight listener.
@@ -63,7 +80,7 @@ func (s *Nodes) isUnreachable(ctx context.Context, id int32) bool {
 }
 
 func errInterruptedLoad(name string) error {
-	return Errorf(Unavailable, "table %q is still getting the rows of a statement that was interrupted after its commit", name)
+	return Errorf(Unavailable, "table %q may still get the rows of a statement that was interrupted", name)
 }
 
 // CheckNoInterruptedLoad fails at once if [Access.AwaitInterruptedLoads] would wait.
@@ -74,25 +91,38 @@ func (s *Access) CheckNoInterruptedLoad(ctx context.Context, name string) error 
 	return nil
 }
 
-// AwaitInterruptedLoads is [Access.AwaitLoads] for the loads that have lost their client or their node, and waits only for a while.
-// The client's next run would otherwise find some of the rows missing, and send them again.
+// AwaitInterruptedLoads waits, though only for a while, until the loads that have lost their client or their node have ended. The
+// client's next run would otherwise find some of the rows missing, and send them again.
 func (s *Access) AwaitInterruptedLoads(ctx context.Context, name string) error {
-	loads := s.interruptedLoads(ctx, name)
-	if len(loads) == 0 {
-		return nil
+	for deadline := time.Now().Add(interruptedLoadWait); ; {
+		changed := s.meta.Changes()
+		err := s.CheckNoInterruptedLoad(ctx, name)
+		if err == nil || !time.Now().Before(deadline) {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-time.After(lostNodePoll):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, interruptedLoadWait, errInterruptedLoad(name))
-	defer cancel()
-	return s.awaitLoads(ctx, loads)
+}
+
+// awaitLostStatements returns once a table has the outcome of each statement that has lost its client or its node.
+func (s *Access) awaitLostStatements(ctx context.Context, name string) error {
+	if err := s.awaitLostSwap(ctx, name); err != nil {
+		return err
+	}
+	return s.AwaitInterruptedLoads(ctx, name)
 }
 
 // awaitLostSwap waits while the outcome of a statement that replaces a table is open, and its node does not answer. The client may
 // have lost that node, and decides by what it reads whether to repeat the statement.
 func (s *Access) awaitLostSwap(ctx context.Context, name string) error {
 	changed := s.meta.Changes()
-	view := s.meta.View()
-	l, isOpen := s.openSwap(view, name)
-	if !isOpen || (l.HasLiveNode(view) && !s.nodes.isUnreachable(ctx, l.Node)) {
+	l, isOpen := s.openSwap(s.meta.View(), name)
+	if !isOpen || !s.hasLostNode(ctx, l) {
 		return nil
 	}
 	timeout := time.After(interruptedLoadWait)
@@ -130,8 +160,8 @@ func (s *Access) openSwap(view *meta.State, name string) (_ tablecatalog.Load, i
 	return tablecatalog.Load{}, false
 }
 
-// awaitLoadsToRead returns once the loads into a table that this node knows as committed have ended. It gives up only on one that
-// has lost its client or its node.
+// awaitLoadsToRead returns once the loads into a table that this node knows as committed have ended, and no lost node's commit
+// can still arrive. It gives up only on a load that has lost its client or its node. Each lookup calls it.
 func (s *Access) awaitLoadsToRead(ctx context.Context, name string) error {
 	if err := s.awaitLostSwap(ctx, name); err != nil {
 		return err
@@ -140,6 +170,12 @@ func (s *Access) awaitLoadsToRead(ctx context.Context, name string) error {
 	t, exists := view.Table(name)
 	if !exists {
 		return nil
+	}
+	if _, isCommitting := tablecatalog.CommittingLoad(view, t.ID); isCommitting {
+		if err := s.AwaitInterruptedLoads(ctx, name); err != nil {
+			return err
+		}
+		view = s.meta.View()
 	}
 	for loads := s.appendingLoads(view, t.ID); len(loads) > 0; {
 		waiting, cancel := context.WithTimeout(ctx, interruptedLoadWait)
