@@ -59,6 +59,32 @@ func TestEveryOrderOfADeletionBesideAFailover(t *testing.T) {
 	})
 }
 
+// recreation deletes t and creates it again under a name, while node 2 is down.
+func recreation(name string) []nodes.Action {
+	return []nodes.Action{
+		nodes.WithoutFaults(nodes.CutPower(2)), nodes.DeleteTopic("t"), nodes.CreateAgain(name), nodes.Write(name), nodes.Start(2),
+		nodes.WithoutFaults(nodes.Write(name)),
+	}
+}
+
+func TestEveryOrderOfATopicThatIsCreatedAgainInAnotherCase(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Deletable), IgnoresCase: true,
+		Before: []nodes.Action{nodes.Write("t")},
+		Steps:  recreation("T"),
+	})
+}
+
+func TestEveryOrderOfATopicThatIsCreatedAgainInPlaceOfLinks(t *testing.T) {
+	nodes.Explore(t, nodes.Scene{
+		Topics: topicOnAll(nodes.Deletable),
+		Before: []nodes.Action{
+			nodes.Stop(1), nodes.MoveBehindLink(1, "t"), nodes.Start(1), nodes.Stop(2), nodes.MoveBehindLink(2, "t"), nodes.Start(2), nodes.Write("t"),
+		},
+		Steps: recreation("t"),
+	})
+}
+
 func TestEveryOrderOfAReturnBelowTheLogStart(t *testing.T) {
 	nodes.Explore(t, nodes.Scene{
 		Topics: topicOnAll(nodes.Plain),

@@ -207,27 +207,32 @@ func createTopics() Action {
 		if c.source != nil && (!c.source.start() || !c.source.createTopic()) {
 			return false
 		}
-		request := &kmsg.CreateTopicsRequest{Version: 4, TimeoutMillis: int32(requestTimeout.Milliseconds())}
-		for _, topic := range c.scene.Topics {
-			if topic.IsMirrored {
-				continue
-			}
-			t := kmsg.CreateTopicsRequestTopic{Topic: topic.Name, NumPartitions: -1, ReplicationFactor: -1}
-			t.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: topic.Replicas}}
-			for name, value := range topic.settings() {
-				t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
-			}
-			if topic.CommitsAlone {
-				t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: "min.insync.replicas", Value: new("1")})
-			}
-			if topic.ElectsUnclean {
-				t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: "unclean.leader.election.enable", Value: new("true")})
-			}
-			request.Topics = append(request.Topics, t)
-		}
-		response, err := request.RequestWith(c.life, c.at(3))
+		response, err := creationOf(c.scene.Topics...).RequestWith(c.life, c.at(3))
 		return err == nil && !slices.ContainsFunc(response.Topics, func(t kmsg.CreateTopicsResponseTopic) bool { return t.ErrorCode != 0 })
 	}, "creates the topics")
+}
+
+// creationOf leaves out a mirrored topic, which its mirror creates.
+func creationOf(topics ...Topic) *kmsg.CreateTopicsRequest {
+	request := &kmsg.CreateTopicsRequest{Version: 4, TimeoutMillis: int32(requestTimeout.Milliseconds())}
+	for _, topic := range topics {
+		if topic.IsMirrored {
+			continue
+		}
+		t := kmsg.CreateTopicsRequestTopic{Topic: topic.Name, NumPartitions: -1, ReplicationFactor: -1}
+		t.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: topic.Replicas}}
+		for name, value := range topic.settings() {
+			t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+		}
+		if topic.CommitsAlone {
+			t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: "min.insync.replicas", Value: new("1")})
+		}
+		if topic.ElectsUnclean {
+			t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: "unclean.leader.election.enable", Value: new("true")})
+		}
+		request.Topics = append(request.Topics, t)
+	}
+	return request
 }
 
 func (t Topic) settings() map[string]string {
@@ -239,6 +244,8 @@ func (t Topic) settings() map[string]string {
 		}
 	case Tiered:
 		return map[string]string{"remote.storage.enable": "true", "local.retention.ms": millis(jobInterval), "retention.ms": "-1"}
+	case Deletable:
+		return map[string]string{"file.delete.delay.ms": millis(jobInterval)}
 	case Internal:
 		return map[string]string{"cleanup.policy": "compact"}
 	default:

@@ -118,6 +118,9 @@ func (c *cluster) askAll(limit time.Duration, call func(client) error) bool {
 // produce sends a record with acks=all, and notes the acknowledgement.
 func (cl client) produce(h *history, r record, options batch.BuilderOptions) error {
 	c := cl.cluster
+	if err := cl.checkNotFormer(c.life, h); err != nil {
+		return err
+	}
 	builder := batch.NewBuilder(options)
 	var value []byte
 	if r.value != "" {

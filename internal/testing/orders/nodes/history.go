@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
 // record has a value that no other has, unless it is a tombstone.
@@ -34,6 +36,7 @@ type history struct {
 	mayBeDeleted int64                   // a deletion below this offset was requested
 	deleted      int64                   // and below this one acknowledged
 	heldFrom     int64                   // an ingestion has yet to store the records from this offset on
+	formerID     *meta.TopicID           // of the deleted topic whose place it takes, or nil
 }
 
 const notHeld = math.MaxInt64
@@ -116,6 +119,9 @@ func (c *cluster) observe() {
 
 // consume is [client.read], and notes what it has shown.
 func (c *cluster) consume(ctx context.Context, node int32, h *history) (records []record, hasOpenTransaction bool, err error) {
+	if err := c.at(node).checkNotFormer(ctx, h); err != nil {
+		return nil, false, err
+	}
 	deleted := locked(c, func() int64 { return h.deleted })
 	records, hasOpenTransaction, err = c.at(node).read(ctx, h.Name)
 	if len(records) == 0 {

@@ -59,7 +59,14 @@ type process struct {
 }
 
 func newMachine(c *cluster, id int32) *machine {
-	return &machine{cluster: c, id: id, addr: fmt.Sprint("127.0.0.1:", 9000+id), disk: memfs.New()}
+	return &machine{cluster: c, id: id, addr: fmt.Sprint("127.0.0.1:", 9000+id), disk: c.newDisk()}
+}
+
+func (c *cluster) newDisk() *memfs.FS {
+	if c.scene.IgnoresCase {
+		return memfs.New(memfs.IgnoreCase())
+	}
+	return memfs.New()
 }
 
 func (c *cluster) machine(id int32) *machine { return c.machines[id-1] }
@@ -260,7 +267,7 @@ func (m *machine) wipe(beforeStart func(*process, *memfs.FS)) {
 func (m *machine) replaceDiskLocked() {
 	b, _ := m.cluster.view.Broker(m.id)
 	m.wipedEpoch = b.Epoch
-	m.disk = memfs.New()
+	m.disk = m.cluster.newDisk()
 }
 
 // stop begins a clean stop. A node that cannot reach the metadata is killed instead.

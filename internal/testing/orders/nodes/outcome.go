@@ -39,6 +39,9 @@ func (c *cluster) checkOutcome() {
 		}
 		c.checkEachLeader(h, a)
 	}
+	if c.deleted != nil {
+		c.checkRemoved()
+	}
 	if topic := locked(c, func() string { return c.rewoundTopic }); topic != "" {
 		c.checkGroupRewound(topic)
 		c.checkShareGroupRewound(topic)

@@ -43,6 +43,8 @@ type Scene struct {
 	Steps  []Action
 	// WritesBehind has even small segments written behind the journal, as large ones always are.
 	WritesBehind bool
+	// IgnoresCase gives the nodes file systems on which names that differ only in case are one name.
+	IgnoresCase bool
 }
 
 // Topic has one partition.
@@ -70,6 +72,8 @@ const (
 	Tiered
 	// Movable topics are plain until [Move].
 	Movable
+	// Deletable topics keep their files for a tenth of a second after [DeleteTopic].
+	Deletable
 	// Internal is for [Transactions] and [Offsets], which clients do not read.
 	Internal
 )
@@ -118,6 +122,7 @@ type cluster struct {
 	lastMessages map[route]string
 	calls        int // of clients, that have not returned
 	histories    []*history
+	deleted      *deletedTopic   // nil until [DeleteTopic]
 	serial       int             // of the last value or committed offset
 	ahead        time.Duration   // of the records' timestamps
 	groupOffset  int64           // the highest whose commit was acknowledged
