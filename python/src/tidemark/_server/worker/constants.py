@@ -31,7 +31,7 @@ _Row = tuple[list[str] | None, list[Part]]  # the names of some columns, or None
 
 
 def with_read_constants(engine: Engine, statement: Statement, parameters: Sequence[Document] = ()) -> Statement:
-    """parameters are the settings of a PostgreSQL session. Raises StatementError for a constant that does not fit its column."""
+    """parameters are the values that a client of PostgreSQL has bound. Raises StatementError for a constant that does not fit its column."""
     if changed_table(statement) is None:
         return statement
     try:
