@@ -61,8 +61,7 @@ type output struct {
 	stream   grpc.ServerStream
 	buffers  *bufpool.Pool // may be nil
 	warnings *warning.List // may be nil
-	// reader gets batches of a codec that it refuses uncompressed.
-	reader tableservice.RemoteReader
+	reader   tableservice.RemoteReader
 }
 
 func (o output) Begin(schema *arrow.Schema) error {
@@ -77,12 +76,12 @@ func (o output) Send(b tableservice.Batch) error {
 	if !o.reader.Refuses(b.Codec) {
 		return sendBatch(o.stream, flightrpc.BatchFrame(b.Message, info), b.Rows)
 	}
-	space := o.buffers.Get(b.DecompressSpace())
-	plain, _, err := b.Decompress(space)
+	space := o.buffers.Get(b.UnpackSpace())
+	standard, err := o.reader.Decode(b.Message, space)
 	if err != nil {
 		return fmt.Errorf("%w: at offset %d: %w", logtablet.ErrDataLoss, b.Info.BaseOffset, err)
 	}
-	frame := flightrpc.BatchFrame(plain, info)
+	frame := flightrpc.BatchFrame(standard, info)
 	frame.Sent = func() { o.buffers.Put(space) }
 	return sendBatch(o.stream, frame, b.Rows)
 }

@@ -116,7 +116,7 @@ func TestTable_RawBatchesAreStoredCompressedUnlessTheTableSaysNone(t *testing.T)
 	f.restart()
 	require.Less(t, f.scannedBytes(unset), f.scannedBytes(zstd), "packed columns")
 	require.Less(t, f.scannedBytes(zstd), f.scannedBytes(none)/2)
-	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.Zstd}, f.tripCodecs(unset), "readers get standard Arrow")
+	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.None}, f.tripCodecs(unset), "readers get standard Arrow")
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.None, arrowbatch.None}, f.tripCodecs(none))
 }
 
@@ -127,7 +127,7 @@ func TestTable_AReaderThatDoesNotAskForZstdGetsItOnlyFromATableThatDoes(t *testi
 	require.Equal(t, []arrowbatch.Codec{arrowbatch.Zstd, arrowbatch.Zstd}, f.tripCodecsWith(f.ctx, zstd))
 }
 
-func TestTable_BytePlanesAreSentUncompressedOnLoopbackUnlessTheTableHasACodec(t *testing.T) {
+func TestTable_PackedColumnsAreSentUncompressedUnlessTheTableHasACodec(t *testing.T) {
 	f := startTables(t)
 	bucket := f.writeTrips("trips", "", "none")
 	f.restart()
@@ -137,7 +137,21 @@ func TestTable_BytePlanesAreSentUncompressedOnLoopbackUnlessTheTableHasACodec(t 
 		require.NoError(t, err)
 		require.Equal(t, []arrowbatch.Codec{arrowbatch.None, want}, f.tripCodecsWith(onLoopback, bucket), name)
 		require.Equal(t, []arrowbatch.Codec{arrowbatch.None, want}, f.tripCodecsWith(f.ctx, bucket), name)
+		require.Equal(t, []arrowbatch.Codec{arrowbatch.None, want}, f.tripCodecs(bucket), name)
 	}
+}
+
+func TestTable_BytePlanesAreSentAsZstdExceptOnLoopback(t *testing.T) {
+	f := startTables(t)
+	table, err := f.CreateTable(f.ctx, "trips", sampledata.TripSchema, protocol.Options{BytePlanes: true})
+	require.NoError(t, err)
+	w, err := f.NewWriter(f.ctx, "trips", tableclient.WriterOptions{})
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(w.Write(sampledata.Trips(0, 2000)), w.Close()))
+	bucket := table.Buckets[0].Bucket
+	onLoopback := metadata.AppendToOutgoingContext(f.accepting("zstd"), flightrpc.LoopbackHeader, "true")
+	require.Equal(t, []arrowbatch.Codec{arrowbatch.Zstd}, f.tripCodecs(bucket))
+	require.Equal(t, []arrowbatch.Codec{arrowbatch.None}, f.tripCodecsWith(onLoopback, bucket))
 }
 
 func TestTable_LargePlainWritesAreCompressedBeforeTheyAreAcknowledged(t *testing.T) {
@@ -243,7 +257,7 @@ func TestTable_PackedColumnsGoOnlyToAReaderThatAcceptsThem(t *testing.T) {
 	f := startTables(t)
 	bucket := f.writeTrips("trips", "", "")
 	for accepted, want := range map[string]arrowbatch.Codec{
-		"": arrowbatch.None, "zstd": arrowbatch.Zstd, "zstd planes": arrowbatch.Zstd, "zstd planes packed": arrowbatch.Packed,
+		"": arrowbatch.None, "zstd": arrowbatch.None, "zstd planes": arrowbatch.None, "zstd planes packed": arrowbatch.Packed,
 	} {
 		require.Equal(t, []arrowbatch.Codec{arrowbatch.None, want}, f.tripCodecsWith(f.accepting(strings.Fields(accepted)...), bucket), accepted)
 	}

@@ -168,7 +168,7 @@ func (r *recompression) run() (err error) {
 
 func (r *recompression) convert(i int) error {
 	if b := r.from.buffers[i]; r.from.Codec.IsOwn() && r.to == Zstd && isPlainZstd(b) {
-		r.buffers[i] = slices.Concat(b[:8], b[9:])
+		r.buffers[i] = appendPlainZstd(make([]byte, 0, len(b)), b)
 		return nil
 	}
 	raw, err := r.from.Codec.decompress(r.from.buffers[i], r.buffers[i])

@@ -159,6 +159,9 @@ func compressPlanes(out, raw []byte, content integers) ([]byte, error) {
 // isPlainZstd reports whether a whole buffer differs from one with the codec [Zstd] only by its method.
 func isPlainZstd(b []byte) bool { return len(b) > 8 && le.Uint64(b) != storedRaw && b[8] == noIntegers }
 
+// appendPlainZstd appends such a buffer as the codec [Zstd] has it.
+func appendPlainZstd(out, b []byte) []byte { return append(append(out, b[:8]...), b[9:]...) }
+
 // decompressPlanes fills raw, which is aligned, from what follows the size of a buffer.
 func decompressPlanes(raw, b []byte) error {
 	if len(b) > 0 && b[0] == noIntegers {

@@ -46,7 +46,7 @@ const (
 const AcceptCompressionHeader = "tidemark-accept-compression"
 
 // LoopbackHeader, with the value "true", says that bytes cost the reader less than the server's time. Batches that are stored as
-// byte planes or packed columns are then sent uncompressed, unless their table has a compression or the reader accepts them.
+// byte planes are then sent uncompressed, unless their table has a compression or the reader accepts them.
 const LoopbackHeader = "tidemark-loopback"
 
 // Put is the command of a DoPut.

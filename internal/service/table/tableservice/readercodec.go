@@ -15,7 +15,7 @@ type RemoteReader struct {
 	AcceptsZstd bool
 	// AcceptsPlanes and AcceptsPacked mean that the reader takes batches of those codecs as they are stored.
 	AcceptsPlanes, AcceptsPacked bool
-	// IsOnLoopback means that compressing a batch would cost more than sending its bytes.
+	// IsOnLoopback means that compressing byte planes again would cost more than sending its bytes.
 	IsOnLoopback bool
 }
 
@@ -24,11 +24,21 @@ func (r RemoteReader) Refuses(codec arrowbatch.Codec) bool {
 	return (codec == arrowbatch.Planes && !r.AcceptsPlanes) || (codec == arrowbatch.Packed && !r.AcceptsPacked)
 }
 
+// Decode converts a message whose codec the reader refuses, and compresses nothing. The result may alias space, which has
+// [arrowbatch.Message.UnpackSpace] bytes.
+func (r RemoteReader) Decode(m arrowbatch.Message, space []byte) (arrowbatch.Message, error) {
+	if m.Codec == arrowbatch.Packed && r.AcceptsZstd {
+		return m.Unpack(space)
+	}
+	plain, _, err := m.Decompress(space)
+	return plain, err
+}
+
 type remoteReaderKey struct{}
 
 // WithRemoteReader makes the scans under ctx compress their batches for a reader. They also leave our own codecs on batches
-// that the reader is to get uncompressed, since the listener decodes those into its own buffers. They wait for the memory
-// of large batches.
+// that need no compressing, since the listener decodes those into its own buffers with [RemoteReader.Decode]. They wait for the
+// memory of large batches.
 func WithRemoteReader(ctx context.Context, reader RemoteReader) context.Context {
 	return context.WithValue(withRank(ctx, newRank()), remoteReaderKey{}, reader)
 }
@@ -47,10 +57,11 @@ func readableOutput(ctx context.Context, t *tablecatalog.Table, out Output) Outp
 		return out
 	case !reader.AcceptsZstd && !reader.AcceptsPlanes:
 		return recompressing{Output: out, from: func(c arrowbatch.Codec) bool { return c == arrowbatch.Zstd }, to: arrowbatch.None}
-	case reader.IsOnLoopback:
+	case reader.IsOnLoopback || reader.AcceptsPlanes:
 		return out
 	}
-	return recompressing{Output: out, from: reader.Refuses, to: arrowbatch.Zstd}
+	// Packed columns are left out: they replace zstd as the default of writers, whose scans must not take more CPU for that.
+	return recompressing{Output: out, from: func(c arrowbatch.Codec) bool { return c == arrowbatch.Planes }, to: arrowbatch.Zstd}
 }
 
 // recompressing gives the batches of some codecs another.
