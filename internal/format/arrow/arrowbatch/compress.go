@@ -222,8 +222,10 @@ func (c Codec) compress(raw []byte, content integers) (out []byte, err error) {
 	if c == None || len(raw) == 0 {
 		return raw, nil
 	}
-	expected := cmp.Or(min(content.count, len(raw)), len(raw)/2)
-	out = le.AppendUint64(make([]byte, 0, 64+expected), uint64(len(raw)))
+	// The size of the result is not known, and growing a new buffer to it can take longer than compressing.
+	space := borrowSpace(64 + cmp.Or(min(content.count, len(raw)), len(raw)/2))
+	defer planeSpaces.Put(space)
+	out = le.AppendUint64((*space)[:0], uint64(len(raw)))
 	switch c {
 	case Planes, Packed:
 		out, err = compressPlanes(out, raw, content)
@@ -235,10 +237,11 @@ func (c Codec) compress(raw []byte, content integers) (out []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+	*space = out
 	if len(out) >= 8+len(raw) {
 		out = append(le.AppendUint64(out[:0], storedRaw), raw...)
 	}
-	return out, nil
+	return bytes.Clone(out), nil
 }
 
 func appendZstd(out, raw []byte) ([]byte, error) {

@@ -40,7 +40,7 @@ var planeEncoder = sync.OnceValues(func() (*zstd.Encoder, error) {
 		zstd.WithAllLitEntropyCompression(true))
 })
 
-// planeSpaces has buffers for uncompressed planes.
+// planeSpaces has buffers for uncompressed planes, and for output whose size is not known yet.
 var planeSpaces = sync.Pool{New: func() any { return new([]byte) }}
 
 func borrowSpace(size int) *[]byte {
