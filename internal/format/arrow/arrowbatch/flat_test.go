@@ -33,6 +33,7 @@ func TestFlatRowsAndTheirFirstPartsComeBackEqual(t *testing.T) {
 		decoded, err := b.Decode(schema)
 		require.NoError(t, err)
 		require.True(t, array.RecordEqual(rows, decoded), decoded)
+		requireRoundTrip(t, rows) // on both sides of maxShortRows
 	}
 	require.False(t, IsFlat(all.NewSlice(1, 3), schema))
 	fields[0].Nullable = false

@@ -39,6 +39,12 @@ func (m Message) plain() bool {
 // NewMessage encodes rows of plain types. Without compression the message aliases their buffers.
 func NewMessage(rows arrow.RecordBatch, codec Codec) (m Message, err error) {
 	defer recoverCorrupt(&err)
+	if m, isShort := shortMessage(rows); isShort {
+		if err := m.checkLimits(); err != nil {
+			return Message{}, err
+		}
+		return m.Compress(rows.Schema(), codec)
+	}
 	payload, err := ipc.GetRecordBatchPayload(copyUnions(rows))
 	if err != nil {
 		return Message{}, err
