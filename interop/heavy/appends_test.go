@@ -31,6 +31,9 @@ const (
 	// Each writer sends the same appendRows again and again, so that making them is not measured.
 	appendRows     = 1_000_000
 	uploadInterval = time.Second
+	// uploadDelay is the time after a write by which it is uploaded. The upload begins after an interval, and is spread over another.
+	// It takes so little CPU that settle would not wait for it.
+	uploadDelay = 2*uploadInterval + 200*time.Millisecond
 )
 
 var (
@@ -102,6 +105,12 @@ func (r *appendRig) add(s tableServer, what string, total float64) {
 	figure.Add(what, s.name, value)
 }
 
+// addStored is add for the bytes that a write has stored. Without any, the server's time would lack the upload too.
+func (r *appendRig) addStored(s tableServer, what string, bytes float64) {
+	require.Positive(r.b, bytes, "%s has not stored the rows yet", s.name)
+	r.add(s, what, bytes)
+}
+
 // ownCPU returns the CPU time that this process takes for some work.
 func (r *appendRig) ownCPU(work func()) time.Duration {
 	before := harness.CPU(r.b, os.Getpid())
@@ -113,11 +122,11 @@ func (r *appendRig) ownCPU(work func()) time.Duration {
 func (r *appendRig) measureAppend(s tableServer, what string, write func() time.Duration) {
 	earlier, stored, before := storeTraffic(r.b, s), uploadedBytes(r.b, s.dir), harness.CPU(r.b, s.pid)
 	client := write()
-	<-time.After(uploadInterval)
+	<-time.After(uploadDelay)
 	r.add(s, what+": server, ns", float64(settle(r.b, s)-before))
 	r.add(s, what+": client, ns", float64(client))
 	traffic := storeTraffic(r.b, s)
-	r.add(s, what+": bytes stored", uploadedBytes(r.b, s.dir)-stored)
+	r.addStored(s, what+": bytes stored", uploadedBytes(r.b, s.dir)-stored)
 	r.add(s, what+": bytes to the store", traffic["sent_bytes"]-earlier["sent_bytes"])
 	r.add(s, what+": requests for a million", (traffic["requests"]-earlier["requests"])*1e6)
 }

@@ -75,7 +75,7 @@ type appendWriter struct {
 	write func(table string) time.Duration
 	// storedBytes is the size of all that the server has stored.
 	storedBytes func() float64
-	// backgroundDelay is the time after a write in which the server begins its background work.
+	// backgroundDelay is the time after a write in which the server may have background work that is paced.
 	backgroundDelay time.Duration
 }
 
@@ -101,7 +101,7 @@ func (r *appendRig) tidemarkWriter(name, step string) appendWriter {
 	require.NoError(r.b, err)
 	r.b.Cleanup(func() { _ = client.Close() })
 	return appendWriter{
-		server: s, backgroundDelay: uploadInterval,
+		server: s, backgroundDelay: uploadDelay,
 		create: func(table string) {
 			_, err := client.CreateTable(r.b.Context(), table, r.batches[0].Schema(), protocol.Options{})
 			require.NoError(r.b, err)
@@ -126,7 +126,7 @@ func (r *appendRig) measureWriter(w appendWriter, rows, table string) {
 	used := settle(r.b, w.server) - before
 	r.add(w.server, rows+", server ns", float64(used))
 	r.add(w.server, rows+", client ns", float64(client))
-	r.add(w.server, rows+", bytes", w.storedBytes()-stored)
+	r.addStored(w.server, rows+", bytes", w.storedBytes()-stored)
 }
 
 // BenchmarkWriters prints what an appended row costs in the server and in the client: with Fluss's Java client, and with Tidemark's Go
@@ -148,7 +148,7 @@ func BenchmarkWriters(b *testing.B) {
 				w.create(data.name)
 				w.write(data.name)
 			}
-			<-time.After(uploadInterval)
+			<-time.After(uploadDelay)
 			for round := range *appendRounds {
 				for _, w := range writers {
 					r.measureWriter(w, data.name, fmt.Sprint(data.name, round))
