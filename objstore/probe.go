@@ -2,6 +2,7 @@ package objstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -14,7 +15,7 @@ import (
 // Feature is something that Tidemark needs of a store and [Probe] tests.
 type Feature string
 
-// The features, in the order in which they are probed.
+// The features, in the order in which their lack is reported.
 const (
 	FeaturePut            Feature = "put"
 	FeatureRead           Feature = "read after write"
@@ -65,7 +66,7 @@ func runProbe(ctx context.Context, s Store, inAnyOrder bool) error {
 		// What was put may be there; the first error is the one that matters. A store that does not answer is not waited for.
 		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), tidyTime)
 		defer cancel()
-		_ = s.Delete(late, p.key, p.nested, p.key+"-upload")
+		_ = s.Delete(late, p.key, p.nested, p.uploadKey())
 		return err
 	}
 	p.removeLeft()
@@ -111,27 +112,52 @@ func (p *probe) removeLeft() {
 	}
 }
 
-// run asks for one feature after the other and stops at the first that is missing.
+// probeStep asks for one feature.
+type probeStep struct {
+	feature Feature
+	ask     func() error
+}
+
+// run returns the first feature that is missing. Uploads take half of the requests, so they are tried beside the other calls.
 func (p *probe) run() error {
-	for _, step := range []struct {
-		feature Feature
-		ask     func() error
-	}{
-		{FeaturePut, func() error { return p.store.Put(p.ctx, p.key, []byte("tidemark-first")) }},
-		{FeatureRead, func() error { return p.holds(p.key, "tidemark-first") }},
-		{FeatureRange, p.rangeRead},
-		{FeaturePutIfAbsent, p.putIfAbsent},
-		{FeatureList, p.list},
-		{FeatureUpload, p.upload},
-		{FeatureUploadIfAbsent, p.uploadIfAbsent},
-		{FeatureDelete, p.remove},
-	} {
+	if err := p.inOrder(probeStep{FeaturePut, p.putFirst}); err != nil {
+		return err
+	}
+	uploading, cancel := context.WithCancel(p.ctx)
+	defer cancel()
+	other, uploaded := *p, make(chan error, 1)
+	other.ctx = uploading
+	go func() {
+		uploaded <- other.inOrder(probeStep{FeatureUpload, other.upload}, probeStep{FeatureUploadIfAbsent, other.uploadIfAbsent})
+	}()
+	err := p.inOrder(
+		probeStep{FeatureRead, func() error { return p.holds(p.key, "tidemark-first") }},
+		probeStep{FeatureRange, p.rangeRead},
+		probeStep{FeaturePutIfAbsent, p.putIfAbsent},
+		probeStep{FeatureList, p.list},
+	)
+	if err != nil {
+		defer time.AfterFunc(tidyTime, cancel).Stop() // a put that is cancelled could take effect after the probe's objects are removed
+	}
+	if err := cmp.Or(err, <-uploaded); err != nil {
+		return err
+	}
+	return p.inOrder(probeStep{FeatureDelete, p.remove})
+}
+
+// inOrder stops at the first step that fails.
+func (p *probe) inOrder(steps ...probeStep) error {
+	for _, step := range steps {
 		if err := p.try(step.ask); err != nil {
 			return &ProbeError{Store: p.store.String(), Feature: step.feature, Err: err}
 		}
 	}
 	return nil
 }
+
+func (p *probe) putFirst() error { return p.store.Put(p.ctx, p.key, []byte("tidemark-first")) }
+
+func (p *probe) uploadKey() string { return p.key + "-upload" }
 
 // try makes a step, and once more after a pause if it was throttled. Testing a condition takes a second write to a key, which R2 and
 // GCS refuse within a second of the first; a new probe would fare no better.
@@ -197,6 +223,7 @@ func (p *probe) list() error {
 	if err != nil {
 		return err
 	}
+	listed = slices.DeleteFunc(listed, func(o Info) bool { return o.Key == p.uploadKey() }) // which may be there by now
 	if p.inAnyOrder {
 		slices.SortFunc(listed, func(a, b Info) int { return strings.Compare(a.Key, b.Key) })
 	}
@@ -242,7 +269,7 @@ func describe(objects []Info) string {
 }
 
 func (p *probe) upload() error {
-	key := p.key + "-upload"
+	key := p.uploadKey()
 	up, err := p.store.Create(p.ctx, key)
 	if err != nil {
 		return err
@@ -258,7 +285,7 @@ func (p *probe) upload() error {
 
 // uploadIfAbsent must fail on a key that is taken, and leave the object as it was.
 func (p *probe) uploadIfAbsent() error {
-	key := p.key + "-upload"
+	key := p.uploadKey()
 	up, err := p.store.Create(p.ctx, key)
 	if err != nil {
 		return err
@@ -276,7 +303,7 @@ func (p *probe) uploadIfAbsent() error {
 }
 
 func (p *probe) remove() error {
-	if err := p.store.Delete(p.ctx, p.key, p.nested, p.key+"-upload"); err != nil {
+	if err := p.store.Delete(p.ctx, p.key, p.nested, p.uploadKey()); err != nil {
 		return err
 	}
 	listed, err := p.listFolder(ListRequest{})

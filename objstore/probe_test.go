@@ -136,6 +136,17 @@ func TestAProbeRemovesWhatWasLeftADayAgo(t *testing.T) {
 	require.Equal(t, []string{other, young}, keys())
 }
 
+func TestAProbeTriesUploadsBesideItsOtherCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		base := mem.New()
+		s := faultstore.New(base, faultstore.Always(faultstore.Fault{Hook: func(context.Context) { <-time.After(time.Second) }}))
+		began := time.Now()
+		require.NoError(t, objstore.Probe(t.Context(), s))
+		require.Less(t, int(time.Since(began)/time.Second), s.Calls()*3/4)
+		requireEmpty(t, base)
+	})
+}
+
 func requireEmpty(t *testing.T, s objstore.Store) {
 	t.Helper()
 	page, err := s.List(t.Context(), objstore.ListRequest{})
