@@ -51,6 +51,7 @@ type Keeper struct {
 	turn     chan struct{}              // held during a save
 	saved    atomic.Pointer[meta.State] // the newest state known to be in the catalog; nil before the first save
 	required atomic.Uint64              // the index that appends wait for
+	trims    trimSchedule
 
 	renewed  *meta.State // what the last renewal saved; guarded by turn
 	renewals int         // how many in a row have saved that content; guarded by turn

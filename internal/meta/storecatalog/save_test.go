@@ -3,6 +3,7 @@ package storecatalog
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -62,6 +63,17 @@ func TestATrimIsSavedUnlessItCanWait(t *testing.T) {
 	require.NoError(t, n.SaveTrim(t.Context()))
 	value, _ = loadValue(t, store, "key")
 	require.Equal(t, "trimmed", value)
+}
+
+func TestALoneTrimIsSavedSoonAndLaterOnesShareASave(t *testing.T) {
+	var trims trimSchedule
+	now := time.Unix(1000, 0)
+	require.Equal(t, trimLinger, trims.join(now))
+	require.Equal(t, trimLinger/2, trims.join(now.Add(trimLinger/2)))
+	saved := now.Add(trimLinger)
+	require.Equal(t, trimInterval*3/4, trims.join(saved.Add(trimInterval/4)))
+	require.Equal(t, trimInterval/2, trims.join(saved.Add(trimInterval/2)))
+	require.Equal(t, trimLinger, trims.join(saved.Add(2*trimInterval)))
 }
 
 func TestOnlyAnObjectTopicIsSavedBeforeItsCreationIsAcknowledged(t *testing.T) {

@@ -2,13 +2,34 @@ package storecatalog
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 )
 
-// trimLinger is how long the save of a trim waits for those of other partitions.
-const trimLinger = 20 * time.Millisecond
+const (
+	// trimInterval is the least time between the saves of two trims, so that those of many partitions share one.
+	trimInterval = 20 * time.Millisecond
+	// trimLinger is how long a trim waits for others if none has preceded it.
+	trimLinger = time.Millisecond
+)
+
+// trimSchedule says when trims are saved. The zero value is ready to use.
+type trimSchedule struct {
+	mu  sync.Mutex
+	due time.Time // of the latest save
+}
+
+// join returns the time until the next save.
+func (s *trimSchedule) join(now time.Time) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.due.After(now) {
+		s.due = now.Add(max(trimInterval-now.Sub(s.due), trimLinger))
+	}
+	return s.due.Sub(now)
+}
 
 type saveLaterKey struct{}
 
@@ -24,7 +45,7 @@ func (k *Keeper) SaveTrim(ctx context.Context) error {
 		return nil
 	}
 	want := k.o.Log.View()
-	if err := backoff.Sleep(ctx, trimLinger); err != nil {
+	if err := backoff.Sleep(ctx, k.trims.join(time.Now())); err != nil {
 		return err
 	}
 	return k.saveUpTo(ctx, want)
