@@ -83,7 +83,7 @@ func (t *Tablet) WaitPast(ctx context.Context, offset int64, timeout time.Durati
 }
 
 // OffsetForTimestamp returns the first offset that was committed in or after the millisecond of a time, or the high watermark if there is
-// none. A time in the future is an [ErrInvalid]. It reads about log2 of the number of batches.
+// none. A time in the future is an [ErrInvalid]. It reads at most about log2 of the number of batches, and fewer if rows came evenly.
 func (t *Tablet) OffsetForTimestamp(ctx context.Context, at time.Time) (int64, error) {
 	offset, err := t.log.OffsetForTimestamp(ctx, at.UnixMilli())
 	return offset, t.store.explain(ctx, err)

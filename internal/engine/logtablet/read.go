@@ -151,17 +151,20 @@ func (t *Tablet) OffsetForTimestamp(ctx context.Context, ms int64) (int64, error
 
 // searchTimestamp is [Tablet.OffsetForTimestamp] among the durable offsets [low, high).
 func (t *Tablet) searchTimestamp(ctx context.Context, ms, low, high int64) (int64, error) {
+	t.mu.Lock()
+	search := timeSearch{wantedMs: ms, lowMs: t.oldest.timestamp, highMs: t.maxTimestamp}
+	t.mu.Unlock()
 	for low < high {
-		h, err := t.probe(ctx, low+(high-low)/2)
+		h, err := t.probe(ctx, search.next(low, high))
 		switch {
 		case errors.Is(err, ErrOffsetOutOfRange) && t.LogStart() > low: // trimmed meanwhile
 			low = t.LogStart()
 		case err != nil:
 			return 0, err
 		case h.Timestamp >= ms:
-			high = h.BaseOffset
+			high, search.highMs = h.BaseOffset, h.Timestamp
 		default:
-			low = h.End()
+			low, search.lowMs = h.End(), h.Timestamp
 		}
 	}
 	return low, t.Err()
