@@ -40,6 +40,21 @@ func TestFlatRowsAndTheirFirstPartsComeBackEqual(t *testing.T) {
 	require.False(t, IsFlat(all, arrow.NewSchema(fields, nil)))
 }
 
+func TestTheMessageOfAFewRowsHasOnlyTheirTexts(t *testing.T) {
+	for _, offsets := range [][]int32{{0, 4}, {5, 9}} {
+		buffers := []*memory.Buffer{nil, memory.NewBufferBytes(arrow.GetBytes(offsets)), memory.NewBufferBytes([]byte("text-text-more"))}
+		column := array.MakeFromData(array.NewData(arrow.BinaryTypes.String, 1, buffers, nil, 0, 0))
+		schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: column.DataType()}}, nil)
+		rows := array.NewRecordBatch(schema, []arrow.Array{column}, 1)
+		m, err := NewMessage(rows, None)
+		require.NoError(t, err)
+		require.NotContains(t, string(m.buffers[2]), "text-text")
+		decoded, err := m.Decode(schema)
+		require.NoError(t, err)
+		require.True(t, array.RecordEqual(rows, decoded), decoded)
+	}
+}
+
 func TestFlatTextMustBeUTF8(t *testing.T) {
 	b := array.NewRecordBuilder(memory.DefaultAllocator, arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String}}, nil))
 	b.Field(0).(*array.StringBuilder).Append("\xff")
