@@ -31,7 +31,7 @@ func (s *Set) tailFromBytes() int64 {
 	if s.config.TailsAtOnce {
 		return 0
 	}
-	return 64 << 10
+	return 16 << 10
 }
 
 // dropStaleJournal removes a journal that exists after a clean stop: it is older than the logs. It is removed before the
