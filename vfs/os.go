@@ -99,9 +99,6 @@ func (f *osFile) Truncate(size int64) error                { return f.f.Truncate
 func (f *osFile) Sync() error                              { return f.sync() }
 func (f *osFile) Close() error                             { return f.f.Close() }
 
-// SyscallConn implements [syscall.Conn], for calls that a [File] lacks.
-func (f *osFile) SyscallConn() (syscall.RawConn, error) { return f.raw, nil }
-
 // control runs call with the file's descriptor, again after an interruption, and names the file in its error.
 func (f *osFile) control(op string, call func(fd int) error) error {
 	var callErr error

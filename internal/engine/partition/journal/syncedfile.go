@@ -18,7 +18,7 @@ func openSynced(fsys vfs.FS, name string) (*syncedFile, error) {
 	if opener, ok := fsys.(vfs.SyncedOpener); ok {
 		file, sector, err := opener.OpenSynced(name)
 		if err == nil && sector <= sectorSize {
-			return &syncedFile{file: withAIO(file, name), isDirect: true}, nil
+			return &syncedFile{file: file, isDirect: true}, nil
 		}
 		if err == nil {
 			err = file.Close()
