@@ -78,10 +78,10 @@ func TestAKilledNodeIsReplacedWithoutWaitingForItsLease(t *testing.T) {
 	require.Regexp(t, `(?m)^tidemark_etcd_wal_sync_seconds_count [1-9]`, w.metrics(leader))
 }
 
-// delaySyncs delays each sync of a node until the returned function is called.
+// delaySyncs delays each sync of a node until the returned function is called. The journal syncs by its writes.
 func (f *fixture) delaySyncs(n *Node, delay time.Duration) (release func()) {
-	strace := exec.Command("strace", "-f", "-qq", "-o", os.DevNull, "-p", fmt.Sprint(n.PID()), "-e", "trace=fsync,fdatasync",
-		"-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", delay.Microseconds()))
+	strace := exec.Command("strace", "-f", "-qq", "-o", os.DevNull, "-p", fmt.Sprint(n.PID()), "-e", "trace=fsync,fdatasync,pwrite64",
+		"-e", fmt.Sprint("inject=fsync,fdatasync,pwrite64:delay_enter=", delay.Microseconds()))
 	strace.Stderr = f.t.Output()
 	f.must(strace.Start())
 	release = sync.OnceFunc(func() {
