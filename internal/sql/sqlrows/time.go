@@ -44,6 +44,19 @@ func withSpecialDates(parse Parser, epoch string) Parser {
 	}
 }
 
+var loneDigit = regexp.MustCompile(`:(\d)\b`)
+
+// withLoneDigits lets a parser of times take a minute or second of one digit, as in 9:5:0. In a file, that would be no time.
+func withLoneDigits(parse Parser) Parser {
+	return func(row, text []byte) ([]byte, error) {
+		longer, err := parse(row, text)
+		if err == nil || !loneDigit.Match(text) {
+			return longer, err
+		}
+		return parse(row, loneDigit.ReplaceAll(text, []byte(":0$1")))
+	}
+}
+
 func isISO(text []byte) bool {
 	rest := bytes.TrimLeft(text, "0123456789+-:. T")
 	isKnownZone := len(rest) == 0 || string(rest) == "Z" || string(rest) == "UTC"

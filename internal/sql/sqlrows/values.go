@@ -46,11 +46,11 @@ func NewParser(column arrow.Field, zone *time.Location) Parser {
 	case *arrow.Float64Type:
 		return trimmed(floatParser(64))
 	case *arrow.TimestampType:
-		return trimmed(withSpecialDates(asPrintedOr(t, timestampParser(t, zone)), "1970-01-01 00:00:00Z"))
+		return trimmed(withSpecialDates(asPrintedOr(t, withLoneDigits(timestampParser(t, zone))), "1970-01-01 00:00:00Z"))
 	case *arrow.Date32Type, *arrow.Date64Type:
 		return trimmed(withSpecialDates(asPrintedOr(t, fixedParser(t, lossless, isUnambiguous)), "1970-01-01"))
 	case *arrow.Time32Type, *arrow.Time64Type:
-		return trimmed(fixedParser(t, lossless, isTimeOfDay))
+		return trimmed(withLoneDigits(fixedParser(t, lossless, isTimeOfDay)))
 	case *arrow.MonthDayNanoIntervalType:
 		return trimmed(appendInterval)
 	case *arrow.DurationType:
