@@ -196,9 +196,16 @@ func (w *worker) receive() (kind byte, payload []byte, _ error) {
 	return header[0], payload, nil
 }
 
+// exitGrace is how long a worker may take to exit after its pipe has closed. Python closes its files before it prints why it exits.
+const exitGrace = 5 * time.Second
+
 // lost returns the error for a worker whose pipe has closed.
 func (w *worker) lost() error {
-	w.kill()
+	select {
+	case <-w.exited:
+	case <-time.After(exitGrace):
+		w.kill()
+	}
 	return fmt.Errorf("the SQL worker ended (%v) %s", w.exit, w.stderr.String())
 }
 
