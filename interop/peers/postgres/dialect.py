@@ -239,6 +239,11 @@ def fill(db: psycopg.Connection[Any]) -> None:
         db.execute(f"insert into t values ({', '.join(f'${at + 1}' for at in range(len(row)))})".encode(), list(row.values()))
 
 
+def supported(version: str, queries: list[str]) -> list[str]:
+    """DuckDB 2.0.0 has no functions for a zoned timestamp in nanoseconds."""
+    return [each for each in queries if version == "newest" or "t_ns_zoned" not in each]
+
+
 class Dialect(unittest.TestCase):
     """The server with the oldest DuckDB begins its sessions with postgres_semantics off."""
 
@@ -268,7 +273,7 @@ class Dialect(unittest.TestCase):
 
     def check(self, semantics: str, queries: list[str]) -> None:
         for version, ours in self.sessions(semantics).items():
-            for query in queries:
+            for query in supported(version, queries):
                 with self.subTest(query, duckdb=version):
                     self.notices.clear()
                     self.assertEqual((rows(ours, query), self.notices), (rows(self.theirs, query), []))
@@ -282,7 +287,7 @@ class Dialect(unittest.TestCase):
             for zone in "UTC", ZONE:
                 for db in ours, self.theirs:
                     db.execute(f"set timezone = '{zone}'".encode())
-                for query in MACROS:
+                for query in supported(version, MACROS):
                     with self.subTest(query, duckdb=version, zone=zone):
                         self.assertCountEqual(rows(ours, query), rows(self.theirs, query))
 
@@ -366,8 +371,8 @@ class Dialect(unittest.TestCase):
             self.assertEqual(rows(ours, "table started"), rows(self.theirs, "table started"))
 
     def test_a_session_takes_the_variables_that_errors_advise(self) -> None:
-        instant = pa.array([1500], pa.timestamp("ns", "UTC"))
-        self.servers["oldest"][0].db.write("precise", pa.table({"t": instant}), buckets=1)
+        took = pa.array([1500], pa.duration("ns"))
+        self.servers["oldest"][0].db.write("precise", pa.table({"t": took}), buckets=1)
         ours = self.sessions("off")["oldest"]
         query = "select epoch_us(t) from precise"
         self.assertRaisesRegex(errors.Error, "SET VARIABLE cut_nanoseconds = true;", rows, ours, query)
@@ -389,7 +394,7 @@ class Dialect(unittest.TestCase):
                 db.write(name, pa.table({"id": [1], "day": [BEGAN.date()]}), primary_key="id", buckets=1)
             ours.execute("set search_path = absent, first")
             ours.execute("insert into placed values ($1, $2)", ["2", "2026-01-01"])
-            ours.execute("delete from placed where id = $1", ["oldest"])
+            ours.execute("delete from placed where id = $1", ["1"])
             ours.execute("create table made as select id from placed")
             self.assertEqual(rows(ours, 'select a.id, b.id from first.made a, "default".placed b'), [(2, 1)])
 

@@ -384,7 +384,7 @@ KNOWN: dict[str, tuple[str, Callable[[str, list[Any], list[Any]], bool]]] = {
     "percentile_cont(0.5) within group (order by x) from (values ('-Infinity'::float8), (1)) t(x)": ("^(percentile_cont|mode)", _has("NaN|Infinity")),
     """'{"a": {"b": 1.50}}'::jsonb ->> 'a'""": ("json", _same_characters),
     "'1'::json || '2'": (r"^(jsonb ->>? integer|json \|\| text|text \|\| json)$", _has(r"^\[\('[^\[{]|', '0'\)")),
-    "max(x) from (values (interval '24 hours'), (interval '1 day')) t(x)": (r"^(avg|max|min|mode|percentile_).*(interval|time)|interval [*/]|\* interval", _same_length),
+    "avg(x) from (values (interval '1 s'), ('1 s'), ('0 s')) t(x)": (r"^(avg|max|min|mode|percentile_).*(interval|time)|interval [*/]|\* interval", _same_length),
     "'10:00:00.1234567'::time": (r"^cast\(text as time", _has(r"\.\d{7}")),
     "make_timestamptz(12, 1, 1, 0, 0, 0, 'Europe/Oslo')": ("^make_timestamptz", _has(r"^\[\('-?\d\d?'")),
 }

@@ -242,7 +242,7 @@ def through_adbc(query: Query) -> pa.Table:
 
 def through_postgres(path: str, query: Query) -> pa.Table | None:
     """Returns None for parameters that the path cannot send."""
-    import postgres_paths  # whose driver not every environment has
+    from peers.postgres import paths as postgres_paths  # whose driver not every environment has
 
     if not postgres_paths.takes(query.parameters) or (query.parameters and path == "pgjdbc"):
         return None
@@ -300,6 +300,8 @@ def compare_writes(generator: Generator, db: tidemark.Database, paths: dict[str,
             ((want,),) = reference.execute(template.replace("@", where.plain + "\n")).fetchall()
             deleted += rows if text.startswith("delete") else 0
             failures += [] if rows == want else [f"{path}: {text!r} counts {rows} rows, not {want}"]
+        if failures:  # a table may be missing
+            break
         for table in name, f"{name}_rest":
             kept = reference.table(table)
             want = as_text(reference, kept.to_arrow_table(), kept.types)

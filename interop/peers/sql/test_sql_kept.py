@@ -172,12 +172,13 @@ class KeptTest(unittest.TestCase):
         others = {
             "rows": {"n": range(701, 40_000)},
             "bytes": {"n": [701], "text": ["x" * (5 << 20)]},
-            "null": {"n": [701], "nothing": pa.nulls(1)},
             "nanoseconds": {"n": [701], "took": pa.array([1], pa.duration("ns"))},
         }
         for kind, rows in others.items():
             self.db.write(f"{self.name}_{kind}", rows)
             self.assertFalse(self.is_kept(f"{self.name}_{kind}"), kind)
+        self.db.write(f"{self.name}_null", {"n": [701], "nothing": pa.nulls(1)})
+        self.assertTrue(self.is_kept(f"{self.name}_null"))
         kept = []
         for number in range(4):  # of 3 MB each, and the limit is 8 MiB
             self.db.write(f"{self.name}_{number}", {"n": range(701, 3701), "text": [f"{n:01000}" for n in range(3000)]})
