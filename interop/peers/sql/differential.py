@@ -242,13 +242,13 @@ def through_adbc(query: Query) -> pa.Table:
 
 def through_postgres(path: str, query: Query) -> pa.Table | None:
     """Returns None for parameters that the path cannot send."""
-    from peers.postgres import paths as postgres_paths  # whose driver not every environment has
+    from peers.postgres import paths  # whose driver not every environment has
 
-    if not postgres_paths.takes(query.parameters) or (query.parameters and path == "pgjdbc"):
+    if not paths.takes(query.parameters) or (query.parameters and path == "pgjdbc"):
         return None
     if path == "pgjdbc":
-        return from_text(*postgres_paths.through_jdbc(query.text))
-    return from_text(*postgres_paths.through_psycopg(query.text, query.parameters, binary=path == "psycopg-binary"))
+        return from_text(*paths.through_jdbc(query.text))
+    return from_text(*paths.through_psycopg(query.text, query.parameters, binary=path == "psycopg-binary"))
 
 
 def as_text(reference: duckdb.DuckDBPyConnection, rows: pa.Table, types: list[Any]) -> Counter[tuple[Any, ...]]:
