@@ -2,6 +2,7 @@ package integration
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -18,9 +19,11 @@ import (
 // deadLetters waits for n records of dlq.jobs, and returns the key, the value and the headers' values of each.
 func (s *shareRig) deadLetters(n int) (letters []string) {
 	c := s.connect(kgo.ConsumeTopics("dlq.jobs"))
+	ctx, cancel := context.WithTimeout(s.ctx, testTimeout)
+	defer cancel()
 	for len(letters) < n {
-		fetched := c.PollFetches(s.ctx)
-		require.NoError(s, s.ctx.Err())
+		fetched := c.PollFetches(ctx)
+		require.NoError(s, ctx.Err(), "the dead letters so far: %q", letters)
 		for _, r := range fetched.Records() {
 			text := fmt.Sprintf("%s=%.5s", r.Key, r.Value)
 			for _, h := range r.Headers {
