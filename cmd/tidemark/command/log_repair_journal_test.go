@@ -34,3 +34,12 @@ func TestU24_ARepairSaysThatTheJournalWasDamaged(t *testing.T) {
 	require.FileExists(t, file+".left-1")
 	done(t, "", "log", "repair", dataDir)
 }
+
+func TestARepairSaysThatItWritesTheRecordsOfTheJournal(t *testing.T) {
+	dataDir := storedLines(t, "zero", "one", "only in the journal")
+	journalLast(t, dataDir)
+	require.NoError(t, os.Remove(filepath.Join(dataDir, ".kafka_cleanshutdown")))
+	require.Contains(t, tidemark(t, "", "log", "repair", dataDir).Err, "that 1 segment lacked; --apply writes them")
+	require.Contains(t, tidemark(t, "", "log", "repair", dataDir, "--apply").Err, "that 1 segment lacked; they were written")
+	require.NotContains(t, tidemark(t, "", "log", "repair", dataDir).Err, "journal")
+}

@@ -211,6 +211,13 @@ func (r *repairRun) take(ctx context.Context, dir string) (*offline.StoppedDir, 
 	if err != nil {
 		return nil, serverconf.ExplainTaking(dir, err)
 	}
+	if files, bytes := data.PutBack(); files > 0 {
+		outcome := "--apply writes them, as a start does"
+		if r.apply {
+			outcome = "they were written"
+		}
+		fmt.Fprintf(r.told, "%s: the journal has %s of records that %s lacked; %s\n", dir, render.Size(bytes), render.Plural(files, "segment"), outcome)
+	}
 	if problem := data.JournalProblem(); problem != nil {
 		r.journal = errors.Join(r.journal, problem)
 		fmt.Fprintln(r.told, problem)
