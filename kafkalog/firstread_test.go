@@ -124,7 +124,7 @@ func BenchmarkFirstRead(b *testing.B) {
 				for b.Loop() {
 					b.StopTimer()
 					env := NewEnv(EnvOptions{})
-					l, err := Open(env, dir, Options{Clean: true, RecoveryPoint: math.MaxInt32})
+					l, err := Open(env, dir, Options{Clean: true, RecoveryPoint: int64(max(count, 1001))})
 					require.NoError(b, err)
 					if !isFirst {
 						sendLog(b, l, int64(count), conn)
