@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -25,8 +26,10 @@ func (v version) installDbt(t *testing.T, source string, env []string) dbt {
 	install, err := server.Installed()
 	require.NoError(t, err)
 	site := t.TempDir()
+	project, err := os.ReadFile(filepath.Join(v.tree, "dbt-tidemark", "pyproject.toml"))
+	require.NoError(t, err)
 	environment := "venv-dbt"
-	if v.tree == current.tree {
+	if strings.Contains(string(project), `requires-python = ">=3.14"`) {
 		environment = "venv-dbt-newest"
 	}
 	d := dbt{t: t, python: install.Path(environment, "bin", "python"), dir: t.TempDir()}
