@@ -41,8 +41,8 @@
 // # Details
 //
 // Each round costs a WAL PUT, so small ones are paced. A caller who waits on the ingestion's node ends that pause. Before a batch
-// of Debezium's events is written, its placeholders, deletes and moved keys are checked against the stored rows and the errors
-// table.
+// of Debezium's events is written, package debezium checks its placeholders, deletes and moved keys against the stored rows
+// and the errors table.
 //
 // Each replica of a topic reads the saved progress of its ingestions from the metadata, and holds retention by age and compaction
 // there.

@@ -75,10 +75,8 @@ func (f *follower) follow(ctx context.Context) (err error) {
 	defer f.drain()
 	defer cancel()
 	saved, _ := f.worker.tracker.snapshot()
-	f.run.history.shared = resumeShared(saved.Positions)
-	f.run.history.repartitionedMs = saved.RepartitionedMs
+	f.run.events.Resume(saved.RepartitionedMs, saved.sharingTransactions())
 	f.run.keyEvidence = saved.KeyEvidence
-	f.run.history.recent.forgottenMs = saved.RepartitionedMs
 	// What a check looks at is in the metadata, so an idle run sleeps until that changes. It checks a moment later, which bounds the
 	// cost of a busy log and lets the node apply new ACLs first.
 	checks := time.NewTimer(checkInterval)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/debezium"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/replay"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
@@ -26,7 +27,8 @@ func TestKeysAndValuesMatchTheGoldenFile(t *testing.T) {
 	}
 	positions := []position{{Next: 5, Last: 4, Sum: 99}}
 	cut := &truncation{
-		Partition: 1, Offset: 2, Order: convert.Order{TimeMs: 3, File: 4, Position: 5}, Run: 6, Filter: "_topic = 'orders'", TimeMs: 7,
+		Truncation: debezium.Truncation{Partition: 1, Offset: 2, Order: convert.Order{TimeMs: 3, File: 4, Position: 5}},
+		Run:        6, Filter: "_topic = 'orders'", TimeMs: 7,
 		Pending: &restart{Replaces: 8, Progress: progress{Positions: positions}},
 	}
 	d := definition{

@@ -117,7 +117,7 @@ func (f *follower) storeGroup(ctx context.Context, g group) (again []group, err 
 
 // withholdUnsafe takes the rows out of a plan's batch that fit, but must not be stored. Its result is the result of [run.checkEvents].
 func (f *follower) withholdUnsafe(ctx context.Context, records []convert.Record, p plan) (commit func(), err error) {
-	err = withhold(p.batch, func(index int32) error {
+	err = p.batch.Withhold(func(index int32) error {
 		if f.wasRejected(&records[index]) {
 			return errRejectedBefore
 		}
@@ -186,11 +186,12 @@ func (f *follower) advance(records []convert.Record, b *convert.Batch) {
 			beginsRun := i == 0 || records[i-1].Partition != record.Partition
 			if beginsRun && f.merged && int(record.Partition) >= len(p.Starts) && p.position(record.Partition).Next == 0 {
 				p.RepartitionedMs = record.Timestamp
-				f.run.history.repartitionedMs = record.Timestamp
+				f.run.events.NoteRepartition(record.Timestamp)
 			}
 			if i+1 == len(records) || records[i+1].Partition != record.Partition {
-				*p.at(record.Partition) = position{Next: record.Offset + 1, Last: record.Offset, Sum: checksum(record)}
-				f.run.history.shared.mark(record.Partition, p.at(record.Partition))
+				at := position{Next: record.Offset + 1, Last: record.Offset, Sum: checksum(record)}
+				at.Transaction, at.SharesKeys = f.run.events.SharesKeysIn(record.Partition)
+				*p.at(record.Partition) = at
 			}
 		}
 		p.Records += int64(len(records)-len(b.Failures)) - b.Tombstones - b.CountFiltered() - b.Skipped

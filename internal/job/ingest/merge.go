@@ -62,7 +62,7 @@ func (f *follower) startMerger(ctx context.Context, partitions int32) {
 	m.readBytes = slices.Repeat([]int64{m.maxReadBytes()}, len(m.readers))
 	f.readers = m.readers
 	f.merged = true
-	f.run.history.comparesPartitions = true
+	f.run.events.ComparePartitions()
 	f.reading.Go(func() {
 		w.job.Retry(ctx, mergingPart, func(ctx context.Context) error {
 			defer w.tracker.touch()

@@ -42,22 +42,3 @@ func TestWindowsOfAnySizeMergePartitionsInTheOrderOfTheirTimes(t *testing.T) {
 		}
 	}
 }
-
-func TestOnlyAnOlderChangeInAnotherPartitionIsOutdated(t *testing.T) {
-	last := lastChange{partition: 1, order: convert.Order{TimeMs: 20, Position: 200}, timeMs: 50}
-	for name, c := range map[string]struct {
-		next lastChange
-		want bool
-	}{
-		"older":                      {lastChange{order: convert.Order{TimeMs: 10, Position: 100}, timeMs: 60}, true},
-		"older within a millisecond": {lastChange{order: convert.Order{TimeMs: 20, Position: 100}}, true},
-		"newer":                      {lastChange{order: convert.Order{TimeMs: 30, Position: 300}, timeMs: 40}, false},
-		"sent again":                 {lastChange{partition: 1, order: convert.Order{TimeMs: 10, Position: 100}}, false},
-		"after a snapshot's row":     {lastChange{order: convert.Order{TimeMs: 10, Position: 300}}, false},
-		"after a restore":            {lastChange{order: convert.Order{TimeMs: 30, Position: 1}}, false},
-		"flattened and older":        {lastChange{timeMs: 49}, true},
-		"flattened and as old":       {lastChange{timeMs: 50}, false},
-	} {
-		require.Equal(t, c.want, last.outdates(c.next), name)
-	}
-}

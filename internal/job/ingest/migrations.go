@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/debezium"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -27,7 +28,7 @@ func (p *progress) noteMigrations(records []convert.Record, b *convert.Batch) {
 		if len(columns) == 0 || slices.Equal(columns, p.SourceColumns) {
 			continue
 		}
-		m := compareColumns(p.SourceColumns, columns)
+		m := debezium.CompareColumns(p.SourceColumns, columns)
 		if p.SourceColumns != nil && len(m.Added)+len(m.Dropped)+len(m.Retyped) > 0 {
 			m.Partition = records[i].Partition
 			m.Offset = records[i].Offset
@@ -35,28 +36,6 @@ func (p *progress) noteMigrations(records []convert.Record, b *convert.Batch) {
 		}
 		p.SourceColumns = columns
 	}
-}
-
-func compareColumns(before, after []convert.SourceColumn) (m protocol.IngestionMigration) {
-	types := map[string]uint32{}
-	for _, c := range before {
-		types[c.Name] = c.Type
-	}
-	for _, c := range after {
-		old, existed := types[c.Name]
-		delete(types, c.Name)
-		if !existed {
-			m.Added = append(m.Added, c.Name)
-		} else if old != c.Type && old != 0 && c.Type != 0 {
-			m.Retyped = append(m.Retyped, c.Name)
-		}
-	}
-	for _, c := range before {
-		if _, isGone := types[c.Name]; isGone {
-			m.Dropped = append(m.Dropped, c.Name)
-		}
-	}
-	return m
 }
 
 // describeMigrations adds the commands for the columns that the source has lost and the table still has.

@@ -3,7 +3,6 @@ package ingest
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -92,33 +91,4 @@ func (r *run) convert(ctx context.Context, g group) (plan, error) {
 		return p, err
 	}
 	return r.fit(ctx, table, g.records, changes)
-}
-
-// withhold turns the rows of a batch into failures where veto has a reason against their record.
-func withhold(b *convert.Batch, veto func(index int32) error) error {
-	reasons := map[int32]error{}
-	for _, index := range b.Index {
-		if reason := veto(index); reason != nil && reasons[index] == nil {
-			reasons[index] = reason
-			b.Failures = append(b.Failures, convert.Failure{Index: index, Err: reason})
-		}
-	}
-	return dropRows(b, func(index int32) bool { return reasons[index] != nil })
-}
-
-// dropRows takes the rows of some records out of a batch.
-func dropRows(b *convert.Batch, drops func(index int32) bool) error {
-	if !slices.ContainsFunc(b.Index, drops) {
-		return nil
-	}
-	var positions []int32
-	for at, index := range b.Index {
-		if !drops(index) {
-			positions = append(positions, int32(at))
-		}
-	}
-	kept, err := bucketRows{rows: b.Rows, index: b.Index}.take(positions)
-	b.Rows = kept.rows
-	b.Index = kept.index
-	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/debezium"
 	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -37,7 +38,7 @@ func (r *run) findRename(table *tablecatalog.Table, primaryKey []string, changes
 		if len(columns) == 0 || slices.Equal(columns, before) {
 			continue
 		}
-		m := compareColumns(before, columns)
+		m := debezium.CompareColumns(before, columns)
 		before = columns
 		lost := slices.DeleteFunc(m.Dropped, func(name string) bool { return i == 0 && !isStored(name) })
 		gained := slices.DeleteFunc(m.Added, func(name string) bool { return isStored(name) || r.converter.Excludes(name) })

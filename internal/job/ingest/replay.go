@@ -171,7 +171,7 @@ func (p replayer) Reject(ctx context.Context, records []convert.Record, failures
 }
 
 func (p replayer) Store(ctx context.Context, c replay.Converted, veto func(int32) error, unread func(routing.Target) *int64) ([]routing.Target, error) {
-	if err := withhold(c.Batch, veto); err != nil {
+	if err := c.Batch.Withhold(veto); err != nil {
 		return nil, err
 	}
 	commit, err := p.run.checkEvents(ctx, c.Table, c.Records, c.Batch)

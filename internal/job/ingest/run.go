@@ -3,13 +3,13 @@ package ingest
 import (
 	"context"
 	"errors"
-	"hash/maphash"
 	"log/slog"
 
 	"golang.org/x/sync/semaphore"
 
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/debezium"
 	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
@@ -39,7 +39,7 @@ type run struct {
 	roundBytes int64
 	// positions has what [run.bucketPositions] has found.
 	positions map[routing.Target]map[int32]int64
-	history   eventHistory
+	events    *debezium.Checker
 	// keyEvidence is shared by the run's converters.
 	keyEvidence convert.KeyEvidence
 	// storedTimes is nil unless the rows get the times that they have in the table which a refill replaces.
@@ -56,8 +56,9 @@ func newRun(w *worker, to target, source uint64) *run {
 	share := min(w.o.MemoryBytes/2, maxRunBytes)
 	r := &run{
 		worker: w, o: w.o, def: w.def, log: w.log, input: input{worker: w}, target: to, source: source, roundBytes: share / roundsPerRun,
-		positions: map[routing.Target]map[int32]int64{}, history: eventHistory{seed: maphash.MakeSeed(), shared: sharedByPartition{}},
+		positions: map[routing.Target]map[int32]int64{},
 	}
+	r.events = debezium.NewChecker(w.def.IngestionSpec, runLog{run: r}, w.def.isReplaying())
 	if w.def.TableID == 0 {
 		share = min(share, sampleBytes)
 	}

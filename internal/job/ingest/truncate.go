@@ -2,10 +2,10 @@ package ingest
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/debezium"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
 
@@ -15,10 +15,7 @@ import (
 // it starts the ingestion again under a new source: that deletes all rows, reads each partition from its first newer change, and
 // passes over older ones. One change of the definition decides all this, and everything after it can be repeated.
 type truncation struct {
-	Partition int32 `json:"partition"`
-	Offset    int64 `json:"offset"`
-	// Order is zero if the topic had one partition, whose offsets are the order.
-	Order convert.Order `json:"order"`
+	debezium.Truncation
 	// Run is the source before the first truncation, so that a record which is read again keeps its row in the errors table.
 	Run uint64 `json:"run"`
 	// Filter picks the rows to delete, and is empty for all. TimeMs is the time that soft deletes store.
@@ -67,13 +64,7 @@ func (d *definition) sourceKeys() []string {
 
 // covers reports whether an event is this truncation, a copy of it, or an earlier one. t may be nil.
 func (t *truncation) covers(record *convert.Record, order convert.Order) bool {
-	switch {
-	case t == nil:
-		return false
-	case t.Partition == record.Partition && t.Offset >= record.Offset:
-		return true
-	}
-	return order != convert.Order{} && (order == t.Order || order.Before(t.Order))
+	return t != nil && t.Covers(record, order)
 }
 
 // findTruncation plans a step towards the first truncation among decoded records that has not been applied. That is stored alone,
@@ -97,10 +88,11 @@ func (f *follower) planTruncation(ctx context.Context, record *convert.Record, e
 	if err != nil {
 		return plan{}, err
 	}
-	t := &truncation{Partition: record.Partition, Offset: record.Offset, Run: f.def.runID()}
+	t := &truncation{Truncation: debezium.Truncation{Partition: record.Partition, Offset: record.Offset}, Run: f.def.runID()}
 	if topic.Partitions() > 1 {
 		t.Order = event.Order
-		if err := f.checkOrdered(t); err != nil {
+		table, err := f.run.table()
+		if err := t.CheckOrdered(err == nil && table.Options.VersionedDeletes); err != nil {
 			return failing(err), nil
 		}
 	}
@@ -123,17 +115,6 @@ func (f *follower) planTruncation(ctx context.Context, record *convert.Record, e
 		d.Source = rand.Uint64()
 		d.Truncation = t
 	}}, nil
-}
-
-// checkOrdered returns why a truncation cannot be applied among the changes of other partitions.
-func (f *follower) checkOrdered(t *truncation) error {
-	if t.Order == (convert.Order{}) {
-		return errors.New(`a truncation was not applied: its "source" has no time or log position to order it among the changes in other partitions`)
-	}
-	if table, err := f.run.table(); err == nil && table.Options.VersionedDeletes {
-		return errors.New("a truncation was not applied: with versioned deletes, it would also remove newer rows of other partitions")
-	}
-	return nil
 }
 
 // progressAfter returns where the source of a truncation begins. It reads the event again, so there is lag until the rows are deleted.
@@ -169,7 +150,7 @@ func (f *follower) firstNewer(ctx context.Context, converter *convert.Converter,
 	}
 	first := to
 	err = f.run.input.records(ctx, partition, from, to, func(records []convert.Record) (bool, error) {
-		index, err := firstChange(ctx, converter, records)
+		index, err := debezium.FirstChange(ctx, converter, records)
 		if err != nil || index == len(records) {
 			return true, err
 		}
@@ -177,15 +158,4 @@ func (f *follower) firstNewer(ctx context.Context, converter *convert.Converter,
 		return false, nil
 	})
 	return first, err
-}
-
-// firstChange returns the index of the first record that writes or deletes a row or gives a caveat, or the number of records.
-func firstChange(ctx context.Context, converter *convert.Converter, records []convert.Record) (int, error) {
-	for i := range records {
-		changes, err := converter.Decode(ctx, records[i:i+1], nil)
-		if err != nil || len(changes.Rows)+len(changes.Deletes) > 0 || changes.ContradictsTruncation {
-			return i, err
-		}
-	}
-	return len(records), nil
 }

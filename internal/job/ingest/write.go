@@ -76,7 +76,7 @@ func (r *run) write(ctx context.Context, table *tablecatalog.Table, records []co
 	}
 	err = buckets.Wait()
 	if slices.ContainsFunc(outcomes, func(o outcome) bool { return len(o.refused) > 0 }) {
-		r.history.rejections = nil // they lack these
+		r.events.ForgetRejections() // they lack these
 	}
 	return outcomes, err
 }

@@ -1,4 +1,4 @@
-package ingest
+package debezium
 
 import (
 	"context"
@@ -15,23 +15,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/table/softdelete"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
-	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
-
-// eventHistory is what a run remembers of the Debezium events that it has stored.
-type eventHistory struct {
-	seed   maphash.Seed
-	recent recentKeys
-	// rejections is nil until an event has a placeholder.
-	rejections *rejections
-	shared     sharedByPartition
-	// comparesPartitions means that a key's events can come from several partitions.
-	comparesPartitions bool
-	// repartitionedMs is a copy of the progress's RepartitionedMs.
-	repartitionedMs int64
-}
 
 // rowState is what the checks need to know of a key's row.
 type rowState struct {
@@ -44,8 +29,8 @@ type rowState struct {
 
 // eventCheck decides what becomes of the Debezium events of one batch whose effect depends on the events before them.
 type eventCheck struct {
-	run     *run
-	table   *tablecatalog.Table
+	history *Checker
+	table   Table
 	records []convert.Record
 	batch   *convert.Batch
 	// keys has the primary key of each row. rows has the state of those that some event depends on, and compared those that an update
@@ -66,15 +51,12 @@ type eventCheck struct {
 	skipped    map[int32]bool
 }
 
-// checkEvents takes the events out of a batch that would leave a wrong row: as failures, or as skipped if the table is right without
-// them. It must be the last step that takes rows out. Call the result once the batch is stored.
-func (r *run) checkEvents(ctx context.Context, table *tablecatalog.Table, records []convert.Record, b *convert.Batch) (commit func(), err error) {
-	if table == nil || b.Events == nil {
-		return func() { r.history.rejections = nil }, nil // they would lack this batch's
-	}
+// Check takes the events out of a batch that would leave a wrong row: as failures, or as skipped if the table is right without
+// them. It must be the last step that takes rows out. Call commit once the batch is stored; until then, the checker is as before.
+func (ch *Checker) Check(ctx context.Context, table Table, records []convert.Record, b *convert.Batch) (commit func(), err error) {
 	c := &eventCheck{
-		run: r, table: table, records: records, batch: b, rows: map[string]rowState{}, compared: map[string]bool{},
-		recent: map[uint64]lastChange{}, shared: r.history.shared.clone(), failures: map[int32]error{}, skipped: map[int32]bool{},
+		history: ch, table: table, records: records, batch: b, rows: map[string]rowState{}, compared: map[string]bool{},
+		recent: map[uint64]lastChange{}, shared: ch.shared.clone(), failures: map[int32]error{}, skipped: map[int32]bool{},
 	}
 	c.findArrivals()
 	if !c.isNeeded() {
@@ -88,7 +70,7 @@ func (r *run) checkEvents(ctx context.Context, table *tablecatalog.Table, record
 		return nil, err
 	}
 	c.walk()
-	if err := withhold(b, func(index int32) error { return c.failures[index] }); err != nil {
+	if err := b.Withhold(func(index int32) error { return c.failures[index] }); err != nil {
 		return nil, err
 	}
 	for index := range c.skipped {
@@ -96,11 +78,11 @@ func (r *run) checkEvents(ctx context.Context, table *tablecatalog.Table, record
 			b.Skipped++
 		}
 	}
-	return c.commit, dropRows(b, func(index int32) bool { return c.skipped[index] })
+	return c.commit, b.DropRows(func(index int32) bool { return c.skipped[index] })
 }
 
 func (c *eventCheck) commit() {
-	history := &c.run.history
+	history := c.history
 	history.recent.add(c.recent)
 	history.shared = c.shared
 	if c.rejections != nil {
@@ -110,7 +92,7 @@ func (c *eventCheck) commit() {
 
 // comparesPartitions reports whether outdated events are looked for. Aggregates need every event, and a replay has its own rules.
 func (c *eventCheck) comparesPartitions() bool {
-	return c.run.history.comparesPartitions && len(c.table.Options.Aggregates) == 0
+	return c.history.isMerged && len(c.table.Options.Aggregates) == 0
 }
 
 func (c *eventCheck) remembersKeys() bool {
@@ -118,7 +100,7 @@ func (c *eventCheck) remembersKeys() bool {
 }
 
 func (c *eventCheck) isNeeded() bool {
-	hasNewErrors := c.run.history.rejections != nil && len(c.batch.Failures) > 0
+	hasNewErrors := c.history.rejections != nil && len(c.batch.Failures) > 0
 	return c.remembersKeys() || hasNewErrors || len(c.shared) > 0 || slices.ContainsFunc(c.batch.Index, c.dependsOnRow)
 }
 
@@ -145,7 +127,7 @@ var errOvertaken = errors.New("a newer change of its key came first, in another 
 
 // findOutdated skips the events that come after a newer change of their key, and adds a caveat where it cannot be sure of a row.
 func (c *eventCheck) findOutdated() {
-	history := &c.run.history
+	history := c.history
 	comparesFlattened := c.comparesFlattened()
 	lost := map[uint64]bool{}
 	for row, index := range c.batch.Index {
@@ -226,8 +208,7 @@ func (c *eventCheck) lookUp(ctx context.Context, positions []int32) error {
 	if err != nil {
 		return err
 	}
-	// No stored value is shown to the creator.
-	err = c.run.o.Tables.Lookups.EachStored(auth.WithoutSession(ctx), c.table, keys, func(rows arrow.RecordBatch) {
+	err = c.table.Rows.Lookup(ctx, keys, func(rows arrow.RecordBatch) {
 		found := rowcodec.NewKeys(rows, c.table.Options.PrimaryKey)
 		for row := range int(rows.NumRows()) {
 			key := string(found.Append(nil, row))
@@ -247,13 +228,13 @@ func (c *eventCheck) lookUp(ctx context.Context, positions []int32) error {
 		}
 	}
 	if len(unexpected) > 0 {
-		c.stored, err = c.run.storedBefore(ctx, c.table, c.records, c.batch, func(index int32) bool { return unexpected[index] })
+		c.stored, err = c.table.Rows.StoredBefore(ctx, c.records, c.batch, func(index int32) bool { return unexpected[index] })
 	}
 	return err
 }
 
 func (c *eventCheck) stateOf(rows arrow.RecordBatch, row int, key string) rowState {
-	if at := rows.Schema().FieldIndices(softdelete.Column); c.run.def.SoftDeletes && len(at) > 0 && rows.Column(at[0]).IsValid(row) {
+	if at := rows.Schema().FieldIndices(softdelete.Column); c.history.spec.SoftDeletes && len(at) > 0 && rows.Column(at[0]).IsValid(row) {
 		return rowState{}
 	}
 	state := rowState{exists: true, hasValue: make([]bool, rows.NumCols())}
@@ -267,10 +248,10 @@ func (c *eventCheck) stateOf(rows arrow.RecordBatch, row int, key string) rowSta
 }
 
 func (c *eventCheck) loadRejections(ctx context.Context) (err error) {
-	history := &c.run.history
+	history := c.history
 	hasPlaceholders := slices.ContainsFunc(c.batch.Index, c.hasPlaceholder)
 	if history.rejections == nil && hasPlaceholders {
-		history.rejections, err = c.run.loadRejections(ctx)
+		history.rejections, err = loadRejections(ctx, history.log, history.isReplay)
 		if err != nil {
 			history.rejections = nil
 			return err
@@ -313,7 +294,7 @@ func (c *eventCheck) apply(row int, index int32) {
 	switch {
 	case !isTracked:
 	case deletes:
-		if c.batch.Events[index].IsDelete() && !state.exists && !c.stored[index] && c.run.def.Where == "" {
+		if c.batch.Events[index].IsDelete() && !state.exists && !c.stored[index] && c.history.spec.Where == "" {
 			c.batch.Unmatched++
 		}
 		c.rows[key] = rowState{}
@@ -344,7 +325,7 @@ func (c *eventCheck) upsert(row int, index int32, old rowState) {
 func (c *eventCheck) unknownColumn(index int32, state rowState) string {
 	for _, column := range c.batch.Lacks(index) {
 		name := c.batch.Rows.ColumnName(column)
-		isField := slices.ContainsFunc(c.run.def.Columns, func(f protocol.IngestionColumn) bool { return f.Name == name })
+		isField := slices.ContainsFunc(c.history.spec.Columns, func(f protocol.IngestionColumn) bool { return f.Name == name })
 		if !state.exists || (!state.hasValue[column] && !isField && c.batch.Events[index].MayBeFromPostgreSQL()) {
 			return name
 		}

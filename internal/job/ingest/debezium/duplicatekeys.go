@@ -1,4 +1,4 @@
-package ingest
+package debezium
 
 import (
 	"maps"
@@ -36,25 +36,6 @@ type sharedKeys struct {
 
 // sharedByPartition has an entry for each partition whose current transaction has shared a key.
 type sharedByPartition map[int32]*sharedKeys
-
-// resumeShared returns what saved positions say of shared keys.
-func resumeShared(positions []position) sharedByPartition {
-	shared := sharedByPartition{}
-	for partition, at := range positions {
-		if at.SharesKeys {
-			shared[int32(partition)] = &sharedKeys{transaction: at.Transaction, keys: map[string]sharedKey{}, incomplete: true}
-		}
-	}
-	return shared
-}
-
-// mark notes in a position what [resumeShared] needs.
-func (s sharedByPartition) mark(partition int32, at *position) {
-	if current := s[partition]; current != nil && (current.incomplete || len(current.keys) > 0) {
-		at.SharesKeys = true
-		at.Transaction = current.transaction
-	}
-}
 
 func (s sharedByPartition) clone() sharedByPartition {
 	cloned := sharedByPartition{}
@@ -167,7 +148,7 @@ func (c *eventCheck) leavesSharedKey(key string, index int32, deletes bool) bool
 
 // comparesFlattened reports whether flattened deletes are compared with the rows that they remove.
 func (c *eventCheck) comparesFlattened() bool {
-	if len(c.table.Options.Aggregates) > 0 || c.run.def.isReplaying() || c.batch.HasDocuments() {
+	if len(c.table.Options.Aggregates) > 0 || c.history.isReplay || c.batch.HasDocuments() {
 		return false
 	}
 	at := slices.IndexFunc(c.batch.Index, func(index int32) bool { return c.batch.Events[index].IsRewritten() })

@@ -1,4 +1,4 @@
-package ingest
+package debezium
 
 import (
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"

@@ -1,7 +1,6 @@
-package ingest
+package debezium
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"hash/maphash"
@@ -10,8 +9,6 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
-	"github.com/tidemark-io/tidemark/internal/job/ingest/replay"
 )
 
 // maxRejections bounds the errors that a run keeps in memory, at about 80 bytes each.
@@ -67,8 +64,9 @@ func (r rejection) followedBy(record place) rejection {
 //
 // The errors table says which records were rejected, and the topic which came after them. Both are read only for a placeholder.
 type rejections struct {
-	run  *run
-	seed maphash.Seed
+	log      Log
+	isReplay bool
+	seed     maphash.Seed
 	// latest has each key's latest rejection before the records that are being stored. ahead has the other errors, by partition and
 	// in their order: a crash can leave some.
 	latest map[uint64]rejection
@@ -83,23 +81,13 @@ type rejections struct {
 	scannedTo map[int32]int64
 }
 
-// loadRejections reads the errors of the current run, and of those whose errors a replay takes over.
-func (r *run) loadRejections(ctx context.Context) (*rejections, error) {
+// loadRejections reads the errors table.
+func loadRejections(ctx context.Context, log Log, isReplay bool) (*rejections, error) {
 	s := &rejections{
-		run: r, seed: maphash.MakeSeed(), latest: map[uint64]rejection{}, ahead: map[int32][]rejection{},
+		log: log, isReplay: isReplay, seed: maphash.MakeSeed(), latest: map[uint64]rejection{}, ahead: map[int32][]rejection{},
 		unreplayed: map[uint64][]place{}, scannedTo: map[int32]int64{},
 	}
-	err := s.load(ctx, r.def.runID(), func(e rejection) { s.ahead[e.at.partition] = append(s.ahead[e.at.partition], e) })
-	for _, former := range r.def.FormerRuns {
-		err = cmp.Or(err, s.load(ctx, former.Run, func(e rejection) {
-			if int(e.at.partition) < len(former.Below) && e.at.offset < former.Below[e.at.partition] { // the others were read again
-				s.add(e)
-			}
-		}))
-	}
-	if r.def.isReplaying() {
-		err = cmp.Or(err, s.load(ctx, r.def.Replay.From, s.addUnreplayed))
-	}
+	err := log.Rejected(ctx, func(record *convert.Record, run Run) error { return s.load(ctx, record, run) })
 	s.incomplete = errors.Is(err, errManyRejections)
 	if s.incomplete {
 		return s, nil
@@ -107,25 +95,25 @@ func (r *run) loadRejections(ctx context.Context) (*rejections, error) {
 	return s, err
 }
 
-// load visits the errors of a run. It leaves out those without a record, and those whose rows are known to be current again.
-func (s *rejections) load(ctx context.Context, run uint64, visit func(rejection)) error {
-	return s.run.worker.errorsTable().Rows(ctx, run, func(rows []replay.Row) error {
-		for i := range rows {
-			if code := rows[i].Reason.Code; code == reason.NoContent || code.IsSuperseded() {
-				continue
-			}
-			key, err := s.keyOf(ctx, &rows[i].Record)
-			if err != nil {
-				return err
-			}
-			s.loaded++
-			if s.loaded > maxRejections {
-				return errManyRejections
-			}
-			visit(rejection{key: key, at: placeOf(&rows[i].Record)})
-		}
-		return nil
-	})
+func (s *rejections) load(ctx context.Context, record *convert.Record, run Run) error {
+	key, err := s.keyOf(ctx, record)
+	if err != nil {
+		return err
+	}
+	s.loaded++
+	if s.loaded > maxRejections {
+		return errManyRejections
+	}
+	e := rejection{key: key, at: placeOf(record)}
+	switch run {
+	case CurrentRun:
+		s.ahead[e.at.partition] = append(s.ahead[e.at.partition], e)
+	case FormerRun:
+		s.add(e)
+	case ReplayedRun:
+		s.addUnreplayed(e)
+	}
+	return nil
 }
 
 // addUnreplayed takes the errors of a partition in their order.
@@ -137,7 +125,7 @@ func (s *rejections) addUnreplayed(e rejection) {
 }
 
 func (s *rejections) keyOf(ctx context.Context, record *convert.Record) (uint64, error) {
-	values, err := s.run.converter.KeyValues(ctx, *record)
+	values, err := s.log.KeyValues(ctx, *record)
 	if values == nil {
 		return 0, err
 	}
@@ -159,7 +147,7 @@ func (s *rejections) moveTo(records []convert.Record) {
 	for partition, ahead := range s.ahead {
 		below, isRead := first[partition]
 		if !isRead {
-			below = s.run.worker.tracker.position(partition).Next
+			below = s.log.NextOffset(partition)
 		}
 		for len(ahead) > 0 && ahead[0].at.offset < below {
 			s.add(ahead[0])
@@ -185,7 +173,7 @@ func (s *rejections) scanTo(ctx context.Context, partition int32, to int64) erro
 		}
 	}
 	if elsewhereMs < math.MaxInt64 {
-		offset, err := s.run.o.Tables.Buckets.OffsetForTimestamp(ctx, s.run.input.bucket(partition), max(elsewhereMs, 0))
+		offset, err := s.log.OffsetForTimestamp(ctx, partition, max(elsewhereMs, 0))
 		if err != nil {
 			return err
 		}
@@ -204,11 +192,7 @@ func (s *rejections) scanTo(ctx context.Context, partition int32, to int64) erro
 
 // scan visits the keys that the topic still has in a range of offsets.
 func (s *rejections) scan(ctx context.Context, partition int32, from, to int64, visit func(key uint64, at place)) error {
-	state, err := s.run.input.state(ctx, partition)
-	if err != nil {
-		return err
-	}
-	return s.run.input.records(ctx, partition, max(from, state.LogStart), to, func(records []convert.Record) (bool, error) {
+	return s.log.Records(ctx, partition, from, to, func(records []convert.Record) (bool, error) {
 		for i := range records {
 			key, err := s.keyOf(ctx, &records[i])
 			if err != nil {
@@ -254,14 +238,14 @@ func (s *rejections) walk(ctx context.Context, records []convert.Record, hasPlac
 		for _, partition := range []int32{r.at.partition, records[i].Partition} {
 			to, isRead := ends[partition]
 			if !isRead {
-				to = s.run.worker.tracker.position(partition).Next
+				to = s.log.NextOffset(partition)
 			}
 			if err := s.scanTo(ctx, partition, to); err != nil {
 				return nil, err
 			}
 		}
 	}
-	if s.run.def.isReplaying() {
+	if s.isReplay {
 		return w, w.findNext(ctx, ends)
 	}
 	return w, nil

@@ -1,4 +1,4 @@
-package ingest
+package debezium
 
 import (
 	"context"
@@ -9,39 +9,26 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
-	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
-	"github.com/tidemark-io/tidemark/internal/job/rowscan"
-	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
-	"github.com/tidemark-io/tidemark/internal/service/security/auth"
-	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
-	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // sourceKeyCheck finds the Debezium events of a batch that would merge two rows of the database or leave one behind, because the
 // table has another primary key. An event alone does not show that, so it is compared with the stored rows.
 type sourceKeyCheck struct {
-	tables *tableservice.Service
-	table  *tablecatalog.Table
-	batch  *convert.Batch
-	keys   *convert.SourceKeys
+	table Table
+	batch *convert.Batch
+	keys  *convert.SourceKeys
 	// sourceOf has the source's key of the rows that the batch may touch, by their primary key. primaryOf is the reverse, and may
 	// have rows that are gone.
 	sourceOf  map[string]string
 	primaryOf map[string]string
 }
 
-// checkSourceKeys turns such events into failures. A table with aggregates is meant to merge rows.
-func (r *run) checkSourceKeys(ctx context.Context, table *tablecatalog.Table, records []convert.Record, changes *convert.Changes, b *convert.Batch) error {
-	if len(table.Options.Aggregates) > 0 {
-		return nil
-	}
-	keys, err := r.converter.SourceKeys(ctx, records, changes, b, table.Options.PrimaryKey)
-	if err != nil || keys == nil {
-		return err
-	}
-	check := sourceKeyCheck{tables: r.o.Tables, table: table, batch: b, keys: keys, sourceOf: map[string]string{}, primaryOf: map[string]string{}}
-	if err := check.load(auth.WithoutSession(ctx)); err != nil { // no stored value is shown to the creator
+// CheckSourceKeys turns the events of a batch into failures that would merge two rows of the database or leave one behind. keys are
+// those that the rows have in the database.
+func CheckSourceKeys(ctx context.Context, table Table, keys *convert.SourceKeys, b *convert.Batch) error {
+	check := sourceKeyCheck{table: table, batch: b, keys: keys, sourceOf: map[string]string{}, primaryOf: map[string]string{}}
+	if err := check.load(ctx); err != nil {
 		return fmt.Errorf("reading the keys of table %q: %w", table.Name, err)
 	}
 	reasons := map[int32]error{}
@@ -50,7 +37,7 @@ func (r *run) checkSourceKeys(ctx context.Context, table *tablecatalog.Table, re
 			reasons[index] = check.apply(row)
 		}
 	}
-	return withhold(b, func(index int32) error { return reasons[index] })
+	return b.Withhold(func(index int32) error { return reasons[index] })
 }
 
 func (c *sourceKeyCheck) primaryKey(rows arrow.RecordBatch, row int) string {
@@ -91,7 +78,7 @@ func (c *sourceKeyCheck) load(ctx context.Context) error {
 
 // lookUp notes the stored rows that agree with one of the batch in the first columns of the primary key.
 func (c *sourceKeyCheck) lookUp(ctx context.Context, columns []string) error {
-	return c.tables.Lookups.EachStored(ctx, c.table, selectColumns(c.batch.Rows, columns), func(found arrow.RecordBatch) {
+	return c.table.Rows.Lookup(ctx, selectColumns(c.batch.Rows, columns), func(found arrow.RecordBatch) {
 		for row := range int(found.NumRows()) {
 			c.note(c.primaryKey(found, row), convert.KeyText(found, c.keys.Columns, row))
 		}
@@ -100,27 +87,14 @@ func (c *sourceKeyCheck) lookUp(ctx context.Context, columns []string) error {
 
 // scanFor notes the stored rows with some keys of the source, for which the table has no index.
 func (c *sourceKeyCheck) scanFor(ctx context.Context, wanted map[string]bool) error {
-	described, err := c.tables.Catalog.DescribeTable(ctx, protocol.Named{Name: c.table.Name})
-	if err != nil {
-		return err
-	}
 	columns := slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.table.Options.PrimaryKey, c.keys.Columns))))
-	for _, b := range described.Buckets {
-		ticket := flightrpc.Scan{Op: flightrpc.OpScan, Bucket: b.Bucket, Snapshot: true, MaxBytes: -1, SchemaID: new(c.table.Newest().ID)}
-		ticket.Columns = columns
-		err := rowscan.Bucket(ctx, c.tables, ticket, nil, func(rows arrow.RecordBatch, _ tableservice.Batch) (bool, error) {
-			for row := range int(rows.NumRows()) {
-				if source := convert.KeyText(rows, c.keys.Columns, row); wanted[source] {
-					c.note(c.primaryKey(rows, row), source)
-				}
+	return c.table.Rows.Scan(ctx, columns, func(rows arrow.RecordBatch) {
+		for row := range int(rows.NumRows()) {
+			if source := convert.KeyText(rows, c.keys.Columns, row); wanted[source] {
+				c.note(c.primaryKey(rows, row), source)
 			}
-			return true, nil
-		})
-		if err != nil {
-			return err
 		}
-	}
-	return nil
+	})
 }
 
 // apply returns why a row of the batch must not be stored, or notes what it changes.
