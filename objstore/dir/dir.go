@@ -69,15 +69,15 @@ const (
 // Store is a directory: an [objstore.Store]. Up to 128 Stores, in any processes of one machine, may share
 // the directory.
 type Store struct {
-	fs    vfs.FS
-	names namer
-	root  string
-	slot  string // the directory of unfinished objects
-	lock  io.Closer
-	next  atomic.Uint64 // names the next unfinished object or pin
+	fs   vfs.FS
+	root string
+	slot string // the directory of unfinished objects
+	lock io.Closer
+	next atomic.Uint64 // names the next unfinished object or pin
 
 	isReadOnly bool        // it has no slot
 	lacksPuts  bool        // it was opened read-only, and putsDir was missing then, as in a copy of a bucket
+	lacksLinks bool        // the file system has no hard links, as exFAT
 	linkFailed atomic.Bool // the sync of a linked file has failed
 
 	incarnation string // distinguishes this holder of the slot from earlier ones
@@ -107,7 +107,8 @@ func Open(fsys vfs.FS, root string) (*Store, error) {
 	if err := s.sweepSlots(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open object store %s: %w", s, err), s.lock.Close())
 	}
-	s.names = s.chooseNamer()
+	s.lacksLinks = vfs.IsLinkRefused(fsys.Link(s.slot+lockSuffix, path.Join(s.slot, "link")))
+	_ = fsys.Remove(path.Join(s.slot, "link")) // or it goes with the slot
 	return s, nil
 }
 

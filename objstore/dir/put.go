@@ -45,9 +45,7 @@ func (s *Store) put(ctx context.Context, op objstore.Op, key string, data []byte
 }
 
 func (s *Store) putFile(ctx context.Context, op objstore.Op, key string, data []byte) error {
-	name := namer.Rename
 	if op == objstore.OpPutIfAbsent {
-		name = namer.Link
 		// Before anything is written; the link decides for those that come at the same time.
 		if _, err := s.stat(key); err == nil {
 			return s.fail(op, key, s.taken(s.file(key), path.Dir(s.file(key)), fs.ErrExist))
@@ -64,7 +62,7 @@ func (s *Store) putFile(ctx context.Context, op objstore.Op, key string, data []
 		err = ctx.Err()
 	}
 	if err == nil {
-		err = s.publish(t.name, key, name)
+		err = s.publish(t.name, key, op == objstore.OpPutIfAbsent)
 	}
 	if err != nil {
 		t.discard()
@@ -148,11 +146,11 @@ func (t *temp) discard() error {
 const maxRaces = 100
 
 // publish gives the file its key's name and makes that durable. ErrExist says that the name is taken, durably.
-func (s *Store) publish(tmp, key string, name func(n namer, from, to string) error) error {
+func (s *Store) publish(tmp, key string, ifAbsent bool) error {
 	target := s.file(key)
 	dir := path.Dir(target)
 	for range maxRaces {
-		err := name(s.names, tmp, target)
+		err := s.name(tmp, target, ifAbsent)
 		switch {
 		case err == nil:
 			return s.makeDurable(dir)
@@ -288,7 +286,7 @@ func (u *upload) Finish() error {
 		_, err = u.store.admit(u.ctx, objstore.OpFinish, u.key, nil)
 	}
 	if err == nil {
-		err = u.store.publish(t.name, u.key, namer.Link)
+		err = u.store.publish(t.name, u.key, true)
 	}
 	t.discard() // the object is the other name of the file
 	if err != nil {
