@@ -51,12 +51,13 @@ func (q *queue) settleFailedLocked() (givenUp []sharestate.Range, letters *DeadL
 	return sharestate.WithFailure(failed, sharestate.Exhausted), nil
 }
 
-func (q *queue) reportGivenUp(ranges []sharestate.Range) {
+// warnOfGivingUp comes before the write that finishes the records, since a kill or a lost answer can follow a write that takes effect.
+// If the write takes none, the records are named again later.
+func (q *queue) warnOfGivingUp(ranges []sharestate.Range) {
 	if len(ranges) == 0 {
 		return
 	}
-	q.manager.o.Exhausted(sharestate.Count(ranges))
-	q.manager.o.Log.Warn("a share group has given up records at its delivery limit, and has no dead-letter topic", "group", q.key.group,
+	q.manager.o.Log.Warn("a share group gives up records at its delivery limit, and has no dead-letter topic", "group", q.key.group,
 		"partition", q.log.String(), "offsets", offsetsText(ranges))
 }
 

@@ -202,13 +202,14 @@ func (q *queue) write(token int32) {
 	q.next = nil
 	q.mu.Unlock()
 
+	q.warnOfGivingUp(givenUp)
 	ctx, cancel := context.WithTimeout(q.ctx, coordinatorTimeout)
 	defer cancel()
 	err := q.manager.o.Coordinator.StoreShare(ctx, q.key.group, q.key.id, token, change)
 	if err != nil {
 		err = q.fail(err)
 	} else {
-		q.reportGivenUp(givenUp)
+		q.manager.o.Exhausted(sharestate.Count(givenUp))
 	}
 	q.complete(c, err)
 
