@@ -76,6 +76,21 @@ func TestShare_AFailedRecordIsFinishedOnlyOnceTheDeadLetterTopicHasIt(t *testing
 	})
 }
 
+func TestShare_ADeletedRecordIsLagWhileItsDeadLetterWaits(t *testing.T) {
+	s := newShareRig(t, nil, nodetest.New(t))
+	s.set("errors.deadletterqueue.topic.name", "dlq.jobs")
+	s.produce(0)
+	a := s.join("a")
+	a.fetch(1)
+	require.NoError(t, a.ack(0, 0, reject))
+	var end kadm.Offsets
+	end.AddOffset("jobs", 0, 1, -1)
+	deleted, err := kadm.NewClient(s.client).DeleteRecords(s.ctx, end)
+	require.NoError(t, err)
+	require.NoError(t, deleted.Error())
+	s.requireProgress(0, 1)
+}
+
 func TestShare_DeadLettersReachACreatedTopicOnAnotherNode(t *testing.T) {
 	machines := nodetest.NewCluster(t, 2)
 	for _, m := range machines {

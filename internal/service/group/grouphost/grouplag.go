@@ -88,6 +88,7 @@ type commit struct {
 	// A share group also has unfinished records below its offset, and reads past records that are not due.
 	share      bool
 	unfinished int64
+	failed     int64 // of the unfinished; their dead letters are due even after retention has deleted them
 }
 
 func newCommit(group int, topic string, partition int32, offset int64) *commit {
@@ -97,7 +98,7 @@ func newCommit(group int, topic string, partition int32, offset int64) *commit {
 func appendShareCommits(commits []*commit, group int, offsets []sharegroup.Offset) []*commit {
 	for _, o := range offsets {
 		c := newCommit(group, o.Topic, o.Index, o.Next)
-		c.share, c.unfinished = true, o.Unfinished
+		c.share, c.unfinished, c.failed = true, o.Unfinished, o.Failed
 		commits = append(commits, c)
 	}
 	return commits
@@ -134,7 +135,8 @@ func (h *Host) measure(ctx context.Context, commits []*commit) {
 	asking.Wait()
 	for _, c := range commits {
 		if c.share && c.Lag >= 0 {
-			c.Lag = min(c.Lag+c.unfinished, c.End-c.Start)
+			retained := min(c.Lag+c.unfinished, c.End-c.Start)
+			c.Lag = max(retained, c.failed)
 		}
 	}
 }
