@@ -3,6 +3,7 @@ package capture
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/jobapi"
@@ -39,9 +40,12 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) []tableservice.
 	if _, err := jobrecord.Read(view, statusKey(name), &reported); err != nil {
 		return nil
 	}
-	problems := problemsOf(c, state.describe(), reported.NeedsPerson && reported.Generation == d.Generation)
-	lag := func(context.Context) (lag jobapi.Lag) {
-		if len(problems) == 0 {
+	described := state.describe()
+	problemsNow := func(context.Context) []tableservice.Problem {
+		return problemsOf(c, described, reported.NeedsPerson && reported.Generation == d.Generation, time.Now())
+	}
+	lag := func(ctx context.Context) (lag jobapi.Lag) {
+		if len(problemsNow(ctx)) == 0 {
 			lag.Records = new(int64(0))
 		}
 		if c.CommittedMs != 0 {
@@ -52,7 +56,7 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) []tableservice.
 	var columns tableservice.FedColumns
 	columns.TextTypes = state.live().Shape.textTypes()
 	columns.Hidden = state.live().Shape.addedKeyColumns()
-	return []tableservice.Feed{{Problems: func(context.Context) []tableservice.Problem { return problems }, Lag: lag, Columns: columns}}
+	return []tableservice.Feed{{Problems: problemsNow, Lag: lag, Columns: columns}}
 }
 
 // addedKeyColumns names the columns that the capture adds to tell rows apart. The source's * does not have them.
@@ -69,7 +73,7 @@ func (s *shape) addedKeyColumns() (names []string) {
 }
 
 // problemsOf is told whether a failure of the capture needs a person.
-func problemsOf(c *protocol.Capture, t protocol.CapturedTable, needsPerson bool) (problems []tableservice.Problem) {
+func problemsOf(c *protocol.Capture, t protocol.CapturedTable, needsPerson bool, now time.Time) (problems []tableservice.Problem) {
 	add := func(state string, refusesReads bool) {
 		p := problemOf(c.Name, t.Name, state)
 		if refusesReads && c.State != protocol.CapturePaused {
@@ -80,9 +84,9 @@ func problemsOf(c *protocol.Capture, t protocol.CapturedTable, needsPerson bool)
 	needsPerson = needsPerson && t.State != protocol.TableRemoved
 	switch {
 	case c.State == protocol.CapturePaused, c.State == protocol.CaptureFailing:
-		add("may be out of date, because its capture is "+c.State, needsPerson)
+		add("may be out of date, because its capture is "+c.State+describeAge(c, now), needsPerson)
 	case c.State == protocol.CaptureStarting && c.Reason != "":
-		add("may be out of date, because its capture has not begun to follow the source", needsPerson)
+		add("may be out of date, because its capture has not begun to follow the source"+describeAge(c, now), needsPerson)
 	}
 	switch {
 	case t.State == protocol.TableStopped:
@@ -95,6 +99,19 @@ func problemsOf(c *protocol.Capture, t protocol.CapturedTable, needsPerson bool)
 		add("differed from its source when it was last verified", true)
 	}
 	return problems
+}
+
+// describeAge continues a warning. It counts whole minutes, so that clients which hide repeated warnings do not show each.
+func describeAge(c *protocol.Capture, now time.Time) string {
+	if c.CommittedMs == 0 {
+		return ""
+	}
+	committed := time.UnixMilli(c.CommittedMs)
+	age := "less than a minute"
+	if since := now.Sub(committed).Truncate(time.Minute); since > 0 {
+		age = strings.TrimSuffix(since.String(), "0s")
+	}
+	return fmt.Sprintf("; the capture has its source's changes up to %s, %s ago", committed.UTC().Format(time.RFC3339), age)
 }
 
 func outOfStep(capture, table string) tableservice.Problem {

@@ -171,7 +171,7 @@ type status struct {
 	Warnings      []string `json:"warnings,omitempty"`
 	// Requested is the count of requests when the session with the Failure began.
 	Requested int64 `json:"requested,omitempty"`
-	// NeedsPerson is [tablejob.NeedsPerson] for the Failure.
+	// NeedsPerson is [needsPerson] for the Failure.
 	NeedsPerson bool `json:"needs_person,omitempty"`
 }
 

@@ -141,7 +141,7 @@ func (w *worker) reportStatus(ctx context.Context) error {
 		if err := w.job.Failure(streamPart); err != nil {
 			now.Failure = fmt.Sprintf("%.2000s", tableservice.Message(err))
 			now.Requested = w.failedRequests.Load()
-			now.NeedsPerson = slices.ContainsFunc(w.job.Failures(), func(f supervisor.Failure) bool { return f.Part == streamPart && tablejob.NeedsPerson(w.job, f) })
+			now.NeedsPerson = slices.ContainsFunc(w.job.Failures(), func(f supervisor.Failure) bool { return f.Part == streamPart && needsPerson(w.job, f) })
 		} else if w.isSourceSilent() {
 			now.Failure = "the source has stopped answering"
 			now.Requested = w.requestCount()
@@ -164,6 +164,11 @@ func (w *worker) reportStatus(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// needsPerson is false while the source is unreachable, however long. The tables are then like a replica: behind, but right.
+func needsPerson(job *supervisor.Job, f supervisor.Failure) bool {
+	return !pgsource.IsUnreachable(f.Err) && tablejob.NeedsPerson(job, f)
 }
 
 // isSourceSilent notices a source that hangs, or a network that drops packets, long before a call's deadline does.

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -224,6 +226,22 @@ func LacksRight(err error) bool { return hasCode(err, "42501") }
 
 // IsLoginRefused reports whether the user, the password or the database is wrong.
 func IsLoginRefused(err error) bool { return hasCode(err, "28") || hasCode(err, "3D000") }
+
+// IsUnreachable reports whether a login has failed because the server does not answer, or takes no connection for now.
+func IsUnreachable(err error) bool {
+	failed, isLogin := errors.AsType[connectError](err)
+	if !isLogin {
+		return false
+	}
+	if _, isAnswer := errors.AsType[*pgconn.PgError](failed); isAnswer {
+		return hasCode(failed, "57P") || hasCode(failed, "53300") // it starts or stops, or has too many connections
+	}
+	if op, ok := errors.AsType[*net.OpError](failed); ok {
+		return op.Op != "remote error" // which is an alert of TLS
+	}
+	_, lacksName := errors.AsType[*net.DNSError](failed)
+	return lacksName || errors.Is(failed, context.DeadlineExceeded) || errors.Is(failed, io.EOF) || errors.Is(failed, io.ErrUnexpectedEOF)
+}
 
 // IsShuttingDown tries to log in. A server that is starting gives the same answer.
 func IsShuttingDown(ctx context.Context, a Address) bool {

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"math"
 	"net"
+	"syscall"
 	"testing"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 )
@@ -155,4 +157,28 @@ func TestAFailedConnectionIsOneLineWithoutRepeats(t *testing.T) {
 	err := connectError{cause: cause}
 	require.EqualError(t, err, "failed to connect: a: refused b: timeout")
 	require.ErrorIs(t, err, cause)
+}
+
+func TestOnlyAServerThatDoesNotAnswerIsUnreachable(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	a, err := ParseAddress("postgres://u@"+listener.Addr().String()+"/d", "")
+	require.NoError(t, err)
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			_ = conn.Close() // as a proxy without a server does
+		}
+	}()
+	_, err = Connect(t.Context(), a)
+	require.True(t, IsUnreachable(err), err)
+	require.NoError(t, listener.Close())
+
+	for cause, want := range map[error]bool{
+		&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}: true,
+		&pgconn.PgError{Code: "57P03"}:                      true,
+		&pgconn.PgError{Code: "28P01"}:                      false,
+		errors.New("x509: certificate has expired"):         false,
+	} {
+		require.Equal(t, want, IsUnreachable(connectError{cause: cause}), cause)
+	}
 }
