@@ -481,6 +481,9 @@ func (n *jsonNode) addFixed(v arrowtext.Value) error {
 	if n.nonFinite {
 		v = withNonFinite(v)
 	}
+	if v.Kind == arrowtext.JSON && v.Text[0] == '[' {
+		v = AsISOTime(v, c.field.Type)
+	}
 	switch {
 	case n.kind == jsonFixedBinary:
 		if data, err := base64.StdEncoding.DecodeString(v.Text); err == nil && len(data) == c.width {
