@@ -22,6 +22,7 @@ const (
 	IngestionRunning = "running"
 	IngestionPaused  = "paused"
 	IngestionFailing = "failing" // it keeps trying
+	IngestionEnded   = "ended"   // its topic was deleted after it had caught up
 )
 
 // IngestionSpec defines an ingestion.
@@ -112,6 +113,8 @@ type AlterIngestion struct {
 	Named
 	// Set replaces members of the JSON form of [IngestionSpec], except its names. Null restores the default.
 	Set map[string]json.RawMessage `json:"set"`
+	// TakeOver makes the caller the creator, with whose rights the ingestion runs. Set may then be empty.
+	TakeOver bool `json:"take_over,omitempty"`
 }
 
 // ResumeIngestion is the body of resume_ingestion.
@@ -173,7 +176,7 @@ type IngestionReplay struct {
 
 // IngestionCounts says what became of the records since an ingestion began.
 type IngestionCounts struct {
-	// Records were applied to the table, and Errors went to the errors table.
+	// Records were applied to the table, also by a replay. Errors went to the errors table, and were still there after the latest replay.
 	Records int64 `json:"records"`
 	Errors  int64 `json:"errors"`
 	// Rest counts those of Records that have a value in the column _rest.

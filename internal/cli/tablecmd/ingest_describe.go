@@ -158,7 +158,7 @@ func catchUp(ctx context.Context, c fclient.Call, name string) (*protocol.Ingest
 			}
 		}
 		switch {
-		case i.Topics != "" && len(i.Pending) == 0, len(i.Partitions) > 0 && !slices.ContainsFunc(i.Partitions, behind):
+		case i.State == protocol.IngestionEnded, i.Topics != "" && len(i.Pending) == 0, len(i.Partitions) > 0 && !slices.ContainsFunc(i.Partitions, behind):
 			return true, nil
 		case i.State != protocol.IngestionRunning:
 			return false, errStopped(i)

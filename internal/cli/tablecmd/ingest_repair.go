@@ -23,12 +23,13 @@ func newIngestAlter(server *fclient.Flags) *cobra.Command {
 	}
 	settings := addIngestSettings(c, &protocol.IngestionSpec{})
 	var body protocol.AlterIngestion
+	c.Flags().BoolVar(&body.TakeOver, "take-over", false, "run the ingestion with your rights from now on, instead of its creator's")
 	c.PreRunE = func(c *cobra.Command, _ []string) (err error) {
 		if err := settings.parse(c); err != nil {
 			return err
 		}
 		body.Set, err = settings.changed()
-		if err == nil && len(body.Set) == 0 {
+		if err == nil && len(body.Set) == 0 && !body.TakeOver {
 			return cli.Usagef(c, "give a setting to change")
 		}
 		return err

@@ -143,8 +143,8 @@ func (ws *Waits) hasStored(ctx context.Context, d *definition, spans []Span) boo
 const catchUpTimeout = 10 * time.Second
 
 // AwaitSavedProgress waits until the running ingestions into a table have saved a progress past the records that their topics have now.
-// A restart reads the records after that again, and would add a column for them that is about to be dropped. It gives up after
-// catchUpTimeout, which can at worst bring that column back, as any later record with the field does.
+// The progress then has the columns of Debezium's latest event, by which [run.chooseNames] tells an old column from a new one. It gives
+// up after catchUpTimeout.
 func (ws *Waits) AwaitSavedProgress(ctx context.Context, t *tablecatalog.Table) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()

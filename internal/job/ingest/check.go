@@ -64,6 +64,17 @@ func (d *definition) check() error {
 	return cmp.Or(tablecatalog.CheckName(d.Table), tablecatalog.CheckName(d.errorsBase()))
 }
 
+// checkGiven is check for settings that a user has just given.
+func (d *definition) checkGiven() error {
+	if err := d.check(); err != nil {
+		return err
+	}
+	if err := convert.CheckPaths(d.IngestionSpec); err != nil {
+		return invalid("%v", err)
+	}
+	return nil
+}
+
 // settingsOf returns the members of a definition's JSON form that users set.
 func settingsOf(spec protocol.IngestionSpec) map[string]json.RawMessage {
 	var settings map[string]json.RawMessage
@@ -124,7 +135,7 @@ func (d *definition) authorize(ctx context.Context) error {
 
 func (d *definition) checkCreator(ctx context.Context) error {
 	if err := auth.FromContext(ctx).CheckRevoked(); err != nil {
-		return fmt.Errorf("its creator %s has no rights: %w", d.Creator.Principal, err)
+		return fmt.Errorf("its creator %s has no rights: %w; 'tidemark ingest alter %s --take-over' runs it with yours", d.Creator.Principal, err, d.Name)
 	}
 	return nil
 }

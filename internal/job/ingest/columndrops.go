@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/replay"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -26,9 +27,7 @@ func (et *errorsTables) checkDrop(ctx context.Context, t *tablecatalog.Table, pa
 		names = append(names, et.nameOf(d))
 	}
 	fields := fieldNames(t, defs, paths)
-	mayHaveValue := func(record []byte) bool {
-		return isBinary(record) || slices.ContainsFunc(fields, func(name string) bool { return maySpell(record, name) })
-	}
+	mayHaveValue := func(value []byte) bool { return mayHaveField(value, fields...) }
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		errorsTable, err := et.o.Catalog.Table(name)
 		if err != nil || !replay.IsErrorsTable(errorsTable) || !slices.Contains(et.tablesOf(name), t.Name) {
@@ -44,6 +43,15 @@ func (et *errorsTables) checkDrop(ctx context.Context, t *tablecatalog.Table, pa
 		}
 	}
 	return nil
+}
+
+// mayHaveDropped reports whether a record may have a value at one of the paths that its table has dropped.
+func mayHaveDropped(record *convert.Record, dropped [][]string) bool {
+	return slices.ContainsFunc(dropped, func(path []string) bool { return mayHaveField(record.Value, path[len(path)-1]) })
+}
+
+func mayHaveField(value []byte, names ...string) bool {
+	return isBinary(value) || slices.ContainsFunc(names, func(name string) bool { return maySpell(value, name) })
 }
 
 // isBinary reports whether a record may be Avro or Protobuf, which do not spell names. With --subject, no zero byte comes first.

@@ -70,6 +70,10 @@ type definition struct {
 	FormerRuns []replay.FormerRun `json:"former_runs,omitempty"`
 	// FormerCreatedMs is when the first of the deleted ingestions was created whose errors this one has taken over, or 0.
 	FormerCreatedMs int64 `json:"former_created_ms,omitempty"`
+	// FormerSettings is replaced, never changed in place.
+	FormerSettings *formerSettings `json:"former_settings,omitempty"`
+	// TopicEnds has the end of each partition just before the latest attempt to delete the topic. It needs [meta.LevelRelease0120].
+	TopicEnds []int64 `json:"topic_ends,omitempty"`
 	// Pattern is set along with Topics, and Parent in the definitions that such a one has made.
 	Pattern *patternState `json:"pattern,omitempty"`
 	Parent  *parent       `json:"parent,omitempty"`

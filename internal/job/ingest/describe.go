@@ -84,11 +84,21 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 		IngestionSpec: d.IngestionSpec, Creator: d.Creator.Principal, CreatedMs: d.CreatedMs, Node: s.o.Owner(s.o.Meta.View(), d.Name),
 		State: protocol.IngestionRunning, ErrorsTable: s.errorsTables.nameOf(d), IngestionCounts: p.IngestionCounts, Partitions: []protocol.IngestionPartition{},
 	}
-	describeState(result, d, p)
+	if s.progresses.isIdle(d) {
+		result.State = protocol.IngestionEnded
+	} else {
+		describeState(result, d, p)
+	}
 	rejected, missed := d.unresolved(p.IngestionCounts)
 	result.Unresolved = rejected + missed + d.resolved().Unreplayable
 	if d.Replay != nil {
 		result.Replay = d.Replay.Describe()
+		result.Records += d.Replay.Moved
+		result.Skipped += d.Replay.Skipped
+	}
+	result.Errors = max(p.Errors-d.removedErrors(), 0)
+	if t := s.definitions.tableOf(d); t != nil && !hasRest(t) {
+		result.Rest = 0
 	}
 	if d.Topics != "" {
 		return result, s.describeMembers(ctx, d, result)
@@ -103,7 +113,9 @@ func (s *Service) describe(ctx context.Context, d *definition) (*protocol.Ingest
 		}
 	}
 	if auth.Allowed(ctx, auth.Read, auth.Topic(d.Topic)) { // keys are part of the records
-		result.RestPaths = p.RestPaths[:min(len(p.RestPaths), shownRestPaths)]
+		if result.Rest > 0 {
+			result.RestPaths = p.RestPaths[:min(len(p.RestPaths), shownRestPaths)]
+		}
 		result.Misfits = s.describeMisfits(d, p)
 		result.Migrations = s.describeMigrations(d, p)
 	}

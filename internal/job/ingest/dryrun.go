@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/table/formernames"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/replay"
@@ -59,6 +60,7 @@ func (d *draft) alter(_ context.Context, _ *tablecatalog.Table, growth *convert.
 	version := arrowcast.Positional(schema)
 	version.ID = d.current.Newest().ID + 1
 	altered := *d.current
+	altered.Lifecycle.FormerNames = d.current.FormerNames(protocol.Reshape{})
 	altered.Versions = []arrowcast.Version{version}
 	d.current = &altered
 	return nil
@@ -71,6 +73,9 @@ type dryRun struct {
 	rejected map[replay.Position]bool
 	misfits  int
 	findings []string
+	// withRest counts the records that leave a value in the column _rest, and restPaths has the commonest paths of those.
+	withRest  int64
+	restPaths []protocol.RestPath
 }
 
 // findMisfits adds to a check the records that the ingestion has stored, and that do not fit the planned table.
@@ -84,7 +89,11 @@ func (rf *Refills) findMisfits(ctx context.Context, plan *refillPlan) error {
 		return err
 	}
 	stored.raiseTo(seen[plan.current.Source])
-	d := rf.newDryRun(plan)
+	var former formernames.Names
+	if t := rf.definitions.tableOf(plan.current); t != nil {
+		former = rf.o.Catalog.InheritedNames(t, plan.request.Reshape)
+	}
+	d := rf.newDryRun(plan, former)
 	for _, run := range plan.current.errorRuns() {
 		err := rf.errorsTables.of(plan.current).Positions(ctx, run, func(at replay.Position, _ reason.Code) { d.rejected[at] = true })
 		if err != nil {
@@ -107,8 +116,10 @@ func (rf *Refills) findMisfits(ctx context.Context, plan *refillPlan) error {
 	return nil
 }
 
-func (rf *Refills) newDryRun(plan *refillPlan) *dryRun {
+// newDryRun takes the former names that the planned table has.
+func (rf *Refills) newDryRun(plan *refillPlan, former formernames.Names) *dryRun {
 	table := draftTable(plan.next.Table, plan.check)
+	table.Lifecycle.FormerNames = former
 	def := *plan.next
 	def.adoptShape(table, plan.request.Rename)
 	r := newRun(rf.checker.dryWorker(&def), &draft{current: table}, 0)
@@ -134,6 +145,8 @@ func (d *dryRun) decode(ctx context.Context, records []convert.Record) error {
 	}
 	if p.batch != nil {
 		d.note(records, p.batch.Failures)
+		d.withRest += p.batch.Rest.Records
+		d.restPaths = p.batch.Rest.AddTo(d.restPaths)
 	}
 	return nil
 }

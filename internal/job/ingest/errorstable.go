@@ -39,7 +39,7 @@ func (w *worker) pauseAt(records []convert.Record, failures []convert.Failure) f
 		if w.def.skips(record.Partition, record.Offset) {
 			continue
 		}
-		at := &obstacle{Partition: record.Partition, Offset: record.Offset, Reason: w.def.explain(record, f.Err)}
+		at := &obstacle{Partition: record.Partition, Offset: record.Offset, Reason: w.explain(record, f.Err)}
 		return func(d *definition) {
 			w.log.Warn("the ingestion pauses at a record that does not fit", "error", at.Reason)
 			d.Paused = true

@@ -87,7 +87,7 @@ func (st *starter) retire(ctx context.Context, d *definition) error {
 func (st *starter) succeed(ctx context.Context, d, previous *definition, start []position) (obsolete []string) {
 	view := st.o.Meta.View()
 	if previous.Version != 0 {
-		d.inherit(previous, start)
+		st.inherit(d, previous, start)
 		st.detachUnresolved(previous)
 		st.inheritUnresolved(ctx, d, previous, start)
 		return previous.sourceKeys()
@@ -100,17 +100,19 @@ func (st *starter) succeed(ctx context.Context, d, previous *definition, start [
 	if err == nil && t.Lineage().IsCopyOf(retired.tableIdentity()) { // it was rebuilt while there was no ingestion to follow it
 		retired.TableID = d.TableID
 	}
-	d.inherit(retired, start)
+	st.inherit(d, retired, start)
 	st.inheritUnresolved(ctx, d, retired, start)
 	return []string{d.retiredKey()}
 }
 
 // inherit keeps what a replay needs of the definition before a start at some positions.
-func (d *definition) inherit(previous *definition, start []position) {
+func (st *starter) inherit(d, previous *definition, start []position) {
 	if previous.TopicID != d.TopicID || (previous.TableID != 0 && previous.TableID != d.TableID) {
 		return
 	}
 	d.FormerSources = lastOf(previous.ownSources(), maxFormerSources)
+	d.FormerSettings = previous.FormerSettings
+	st.definitions.rememberSettings(d, previous.IngestionSpec) // otherwise a replay still finds the records that no longer give a key
 	if since := previous.firstCreatedMs(); since < d.CreatedMs {
 		d.FormerCreatedMs = since
 	}

@@ -180,6 +180,11 @@ func (f *follower) storeBatch(ctx context.Context, records []convert.Record, tab
 
 // advance moves the progress past records that are durable.
 func (f *follower) advance(records []convert.Record, b *convert.Batch) {
+	var lastError string
+	if len(b.Failures) > 0 {
+		last := b.Failures[len(b.Failures)-1]
+		lastError = f.worker.explain(&records[last.Index], last.Err)
+	}
 	f.worker.tracker.update(func(p *progress) {
 		for i := range records {
 			record := &records[i]
@@ -200,20 +205,22 @@ func (f *follower) advance(records []convert.Record, b *convert.Batch) {
 		p.Unmatched += b.Unmatched
 		p.noteMigrations(records, b)
 		p.noteFlattened(records, b)
-		p.addCaveats(b.Caveats...)
+		p.noteValues(b)
 		if f.def.Format == protocol.FormatDebezium && len(b.Index) > 0 {
 			p.DecimalTexts = f.numbers.Find(p.DecimalTexts, b.Rows)
 		}
 		p.KeyEvidence = f.run.keyEvidence
 		p.Tombstones += b.Tombstones
-		p.Cut += b.Cut
-		p.Rest += b.Rest.Records
-		p.RestPaths = b.Rest.AddTo(p.RestPaths)
-		p.Misfits = b.Rest.AddMisfitsTo(p.Misfits)
 		p.Errors += int64(len(b.Failures))
-		if len(b.Failures) > 0 {
-			last := b.Failures[len(b.Failures)-1]
-			p.LastError = f.def.explain(&records[last.Index], last.Err)
-		}
+		p.LastError = cmp.Or(lastError, p.LastError)
 	})
+}
+
+// noteValues counts the values of a stored batch that are not in their columns as the records had them.
+func (p *progress) noteValues(b *convert.Batch) {
+	p.addCaveats(b.Caveats...)
+	p.Cut += b.Cut
+	p.Rest += b.Rest.Records
+	p.RestPaths = b.Rest.AddTo(p.RestPaths)
+	p.Misfits = b.Rest.AddMisfitsTo(p.Misfits)
 }

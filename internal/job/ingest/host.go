@@ -113,6 +113,8 @@ func (h *Host) describeJob(ctx context.Context, view *meta.State, name string) (
 	job.Topic = d.Topic
 	job.Sources = h.definitions.index().sourceTables(d)
 	switch {
+	case h.progresses.isIdle(d):
+		job.Status = jobapi.Status{State: jobapi.Done, Reason: "its topic was deleted"}
 	case d.Paused && d.isReplaying(): // a replay goes on during a pause
 	case d.Paused && d.Obstacle != nil:
 		job.Status = jobs.Failing("paused by a record: %s", d.Obstacle.Reason)

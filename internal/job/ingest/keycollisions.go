@@ -105,13 +105,12 @@ func (ds *definitions) truncatedRows(d *definition) (string, error) {
 
 // checkEarlierTopics stops the later of two definitions that collide. That may show only once the table exists, as its key can come
 // from the records.
-func (w *worker) checkEarlierTopics(ctx context.Context) error {
-	d := w.def
+func (ds *definitions) checkEarlierTopics(ctx context.Context, d *definition) error {
 	if !d.YieldsKeys || d.TableID == 0 {
 		return nil
 	}
 	isLater := func(other *definition) bool {
 		return other.YieldsKeys && cmp.Or(cmp.Compare(other.CreatedMs, d.CreatedMs), cmp.Compare(other.Name, d.Name)) > 0
 	}
-	return w.definitions.checkCollisions(ctx, d, slices.DeleteFunc(w.definitions.otherTopics(d), isLater))
+	return ds.checkCollisions(ctx, d, slices.DeleteFunc(ds.otherTopics(d), isLater))
 }

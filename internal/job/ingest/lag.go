@@ -111,6 +111,10 @@ func (b backlog) after(p progress) (lag int64, reason string) {
 
 // measure asks the leaders of the topic's partitions. A pattern has no topic: its members are jobs of their own.
 func (ps *progresses) measure(ctx context.Context, d *definition) (status jobapi.Status) {
+	if ps.hasEnded(d) {
+		status.Records = new(int64(0))
+		return status
+	}
 	b := ps.wholeBacklogOf(ctx, d)
 	p, err := ps.of(d)
 	if err != nil || len(b.acknowledged) == 0 {

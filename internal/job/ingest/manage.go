@@ -87,7 +87,7 @@ func (s *Service) Permits(ctx context.Context, name string) (mayChange, mayDelet
 func (s *Service) CheckAhead(ctx context.Context, spec protocol.IngestionSpec) error {
 	d := &definition{IngestionSpec: spec}
 	d.normalize()
-	if err := d.check(); err != nil {
+	if err := d.checkGiven(); err != nil {
 		return err
 	}
 	if err := s.o.CatchUp(ctx); err != nil {
@@ -107,7 +107,7 @@ func (s *Service) newDefinition(ctx context.Context, body protocol.CreateIngesti
 		IngestionSpec: body.IngestionSpec, Creator: s.o.Identities.Identify(auth.FromContext(ctx)), CreatedMs: s.o.Now().UnixMilli(),
 	}
 	d.normalize()
-	if err := d.check(); err != nil {
+	if err := d.checkGiven(); err != nil {
 		return nil, err
 	}
 	return d, s.o.CatchUp(ctx)
@@ -178,14 +178,42 @@ func (d *definition) checkResume(body protocol.ResumeIngestion) error {
 	return nil
 }
 
-// Alter changes the settings of an ingestion. Its position and its creator stay.
+// Alter changes the settings of an ingestion. Its position stays, and so does its creator unless the caller takes it over.
 func (s *Service) Alter(ctx context.Context, body protocol.AlterIngestion) (*protocol.Ingestion, error) {
 	return s.lifecycle.Alter(ctx, body.Name, func(d *definition) error {
-		if err := d.set(body.Set); err != nil {
+		if body.TakeOver {
+			if err := d.checkNotRefilled(s.o.Meta.View()); err != nil {
+				return err
+			}
+			d.Creator = s.o.Identities.Identify(auth.FromContext(ctx))
+		}
+		former := d.IngestionSpec
+		if !body.TakeOver || len(body.Set) > 0 {
+			if err := d.set(body.Set); err != nil {
+				return err
+			}
+		}
+		if err := s.checker.checkAltered(ctx, d, body.Set); err != nil {
 			return err
 		}
-		return s.checker.checkAltered(ctx, d, body.Set)
+		if isRemembered := s.definitions.rememberSettings(d, former); !isRemembered {
+			return s.checkNoErrorsToOrder(d)
+		}
+		return nil
 	})
+}
+
+// OwnedBy implements [jobs.Owners]. It leaves out the ingestions that belong to another one of that user.
+func (s *Service) OwnedBy(principal string) (owned []string, err error) {
+	all := s.definitions.index().byName
+	isOwned := func(d *definition) bool { return d != nil && d.Creator.Stored && d.Creator.Principal == principal }
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		d := all[name]
+		if isOwned(d) && d.Refills == "" && (d.Parent == nil || !isOwned(all[d.Parent.Name])) {
+			owned = append(owned, fmt.Sprintf("ingestion %q", name))
+		}
+	}
+	return owned, nil
 }
 
 var fixedSettings = []string{"name", "topic", "topics", "table"}
@@ -211,7 +239,7 @@ func (d *definition) set(changes map[string]json.RawMessage) error {
 	}
 	d.IngestionSpec = spec
 	d.normalize()
-	return d.check()
+	return d.checkGiven()
 }
 
 // Delete removes an ingestion. Buckets then refuse its batches, and forget its positions.

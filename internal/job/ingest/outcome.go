@@ -73,6 +73,11 @@ func (ws *Waits) findRest(ctx context.Context, d *definition, spans []Span, cont
 	}
 	c := convert.New(d.IngestionSpec, ws.o.Schemas, outcomeBytes)
 	c.SetTableOptions(table.Options)
+	if w := ws.progresses.trackingWorker(d); w != nil { // which has them already
+		c.SetFormerNames(w.formerNames(table))
+	} else {
+		c.SetFormerNames(table.FormerNames(protocol.Reshape{}))
+	}
 	var records []convert.Record
 	index := -1
 	for _, span := range spans {

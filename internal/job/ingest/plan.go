@@ -3,7 +3,9 @@ package ingest
 import (
 	"context"
 	"errors"
+	"maps"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/formernames"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
@@ -29,8 +31,8 @@ type plan struct {
 	change func(*definition)
 	// truncation is the group's only record.
 	truncation *convert.Truncate
-	// formerNames is set instead, only by [run.convert], if the records are to be decoded again with these columns renamed.
-	formerNames map[string]string
+	// formerNames is set instead, only by [run.convertWith], if the records are to be decoded again with them.
+	formerNames *chosenNames
 }
 
 // inHalves takes two or more records.
@@ -47,12 +49,6 @@ func failing(reason error) plan {
 // plan is [run.convert], with the checks that read the table's rows.
 func (r *run) plan(ctx context.Context, g group) (plan, error) {
 	p, err := r.convert(ctx, g)
-	if p.formerNames != nil {
-		defer func(usual *convert.Converter) { r.converter = usual }(r.converter)
-		r.converter = r.newConverter(r.def.Truncation)
-		r.converter.Rename(p.formerNames)
-		p, err = r.convert(ctx, group{records: g.records})
-	}
 	if err == nil && p.changes != nil {
 		err = r.checkSourceKeys(ctx, p.table, g.records, p.changes, p.batch)
 	}
@@ -62,8 +58,8 @@ func (r *run) plan(ctx context.Context, g group) (plan, error) {
 	return p, err
 }
 
-// convert plans to store records, after creating or changing the table for them.
-func (r *run) convert(ctx context.Context, g group) (plan, error) {
+// convertWith is one attempt of [run.convert]. chosen, which may be nil, has former names besides [worker.fixedNames].
+func (r *run) convertWith(ctx context.Context, g group, chosen formernames.Names) (plan, error) {
 	if r.def.TableID == 0 {
 		return r.bind(ctx, g.records)
 	}
@@ -71,6 +67,10 @@ func (r *run) convert(ctx context.Context, g group) (plan, error) {
 	if err != nil {
 		return plan{}, err
 	}
+	names := formernames.Names{}
+	maps.Copy(names, r.worker.fixedNames(table))
+	maps.Copy(names, chosen)
+	r.converter.SetFormerNames(names)
 	changes := g.changes
 	if changes == nil || g.schemaID != table.Newest().ID {
 		changes, err = r.converter.Decode(ctx, g.records, table.Newest().Schema)

@@ -63,6 +63,9 @@ func (rf *Refills) checkPlanOf(ctx context.Context, d *definition, plan rebuild.
 	if d.SoftDeletes && (slices.Contains(plan.Shape.Drop, softdelete.Column) || plan.Shape.Rename[softdelete.Column] != "") {
 		return nil, invalid("it marks deleted rows in the column %s, and they would come back", softdelete.Column)
 	}
+	if err := convert.CheckReshape(d.IngestionSpec, plan.Shape, plan.Schema); err != nil {
+		return nil, invalid("%v", err)
+	}
 	if d.TableID != plan.Table.ID {
 		return nil, nil
 	}
@@ -77,12 +80,12 @@ func (rf *Refills) checkPlanOf(ctx context.Context, d *definition, plan rebuild.
 		}
 		return nil, invalid("its newest records fit the table, and would not fit the new one: %s", reason)
 	}
+	// The table remembers its former names. What is left here are records with both names, and rebuilds during an upgrade.
 	for _, from := range slices.Sorted(maps.Keys(plan.Shape.Rename)) {
 		switch to := plan.Shape.Rename[from]; {
 		case from == to || !keepsOldName(trials, from, to):
-		case plan.IsInPlace && d.Format == protocol.FormatDebezium: // see [run.planFormerNames]
-		case plan.IsInPlace: // which is how a table is prepared for records with the new name
-			notes = append(notes, fmt.Sprintf("Records of ingestion %q still have the field %q, so new rows lack %q until they have that name.", d.Name, from, to))
+		case plan.IsInPlace:
+			notes = append(notes, fmt.Sprintf("Records of ingestion %q still have the field %q, and its values will not go to %q.", d.Name, from, to))
 		default:
 			return nil, invalid("its records still have the field %q, so new rows would lack %q; rename the column once they have the new name, "+
 				"or give the field that name with --column and --exclude of 'tidemark ingest rebuild'", from, to)
@@ -118,8 +121,12 @@ func (rf *Refills) tryNewest(ctx context.Context, d *definition, plan rebuild.Pl
 		return nil, nil
 	}
 	current := &protocol.RebuildCheck{Schema: protocol.Schema{Schema: plan.Table.Newest().Schema}, Options: plan.Table.Options}
-	before := rf.newDryRun(&refillPlan{next: d, check: current})
-	after := rf.newDryRun(&refillPlan{next: d, check: planned, request: protocol.RebuildTable{Reshape: plan.Shape}})
+	before := rf.newDryRun(&refillPlan{next: d, check: current}, plan.Table.FormerNames(protocol.Reshape{}))
+	former := rf.o.Catalog.InheritedNames(plan.Table, plan.Shape)
+	if plan.IsInPlace {
+		former = plan.Table.FormerNames(plan.Shape)
+	}
+	after := rf.newDryRun(&refillPlan{next: d, check: planned, request: protocol.RebuildTable{Reshape: plan.Shape}}, former)
 	columns := slices.Concat(plan.Shape.Drop, slices.Collect(maps.Keys(plan.Shape.Rename)), slices.Collect(maps.Values(plan.Shape.Rename)))
 	var trials []*trial
 	for partition := range min(int32(topic.Partitions()), trialPartitions) {

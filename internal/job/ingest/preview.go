@@ -1,9 +1,14 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -32,6 +37,7 @@ func (ck *checker) preview(ctx context.Context, d definition, topic *meta.Topic,
 	d.Flexible = !d.Strict
 	w := ck.dryWorker(&d)
 	records, err := input{worker: w}.first(ctx, start)
+	sample := records
 	var first *firstTable
 	for err == nil && first == nil && len(records) > 0 {
 		var p plan
@@ -60,6 +66,7 @@ func (ck *checker) preview(ctx context.Context, d definition, topic *meta.Topic,
 	misfit := newRun(w, nil, 0).checkOptions(table.Options, table.Schema.Schema)
 	if misfit == nil {
 		result.NewTable = &table
+		result.Warning = cmp.Or(ck.tryRecords(ctx, d, draftOf(table), sample), result.Warning)
 		return result, nil
 	}
 	spec := d.IngestionSpec
@@ -85,12 +92,27 @@ func (ck *checker) previewExisting(ctx context.Context, d definition, start []po
 	defer cancel()
 	d.bindToExisting(table)
 	d.Flexible = !d.Strict
-	dry := &dryRun{run: newRun(ck.dryWorker(&d), &draft{current: table}, 0)}
-	records, err := dry.run.input.first(ctx, start)
-	if err == nil {
-		err = dry.decode(ctx, records)
-	}
+	records, err := input{worker: ck.dryWorker(&d)}.first(ctx, start)
 	if err != nil {
+		return uncheckedWarning(err)
+	}
+	return ck.tryRecords(ctx, d, table, records)
+}
+
+// draftOf returns the table that a request would create.
+func draftOf(table protocol.CreateTable) *tablecatalog.Table {
+	fields := table.Schema.Fields()
+	for i, f := range fields {
+		fields[i].Nullable = f.Nullable && !slices.Contains(table.Options.PrimaryKey, f.Name)
+	}
+	return draftTable(table.Name, &protocol.RebuildCheck{Schema: protocol.Schema{Schema: arrow.NewSchema(fields, nil)}, Options: table.Options})
+}
+
+// tryRecords returns a warning if a table would not take all values of some records into its columns.
+func (ck *checker) tryRecords(ctx context.Context, d definition, table *tablecatalog.Table, records []convert.Record) string {
+	d.TableID = max(table.ID, 1) // a draft has none, and with 0 the run would create a table
+	dry := &dryRun{run: newRun(ck.dryWorker(&d), &draft{current: table}, 0)}
+	if err := dry.decode(ctx, records); err != nil {
 		return uncheckedWarning(err)
 	}
 	return dry.warning(len(records))
@@ -108,10 +130,15 @@ func rejectionWarning(records []convert.Record, failures []convert.Failure) stri
 
 // warning is empty if all of the checked records fit.
 func (d *dryRun) warning(checked int) string {
-	if d.misfits == 0 {
-		return ""
+	var warnings []string
+	if d.misfits > 0 {
+		warnings = append(warnings, fmt.Sprintf("%d of the first %s would not be stored; %s", d.misfits, recordsText(int64(checked)), d.findings[0]))
 	}
-	return fmt.Sprintf("%d of the first %s would not be stored; %s", d.misfits, recordsText(int64(checked)), d.findings[0])
+	if len(d.restPaths) > 0 {
+		const format = "%d of the first %s would leave values in the column _rest, mostly at %q"
+		warnings = append(warnings, fmt.Sprintf(format, d.withRest, recordsText(int64(checked)), d.restPaths[0].Path))
+	}
+	return strings.Join(warnings, "; ")
 }
 
 // first returns about as many records from some positions on as a new table's types are inferred from.

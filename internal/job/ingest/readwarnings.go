@@ -148,6 +148,9 @@ func (f *feed) latestSaved() progress {
 // delays says why the table gets no new rows.
 func (f *feed) delays() []tableservice.Problem {
 	d := f.def
+	if f.reads.progresses.hasEnded(d) {
+		return nil
+	}
 	isFailing := f.saved.isFailing(d)
 	needsPerson := isFailing && f.saved.NeedsPerson
 	if w, found := f.reads.host.workers.Get(d.Name); found && w.def.Version == d.Version {

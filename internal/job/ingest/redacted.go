@@ -30,8 +30,15 @@ func originalChecksum(record *convert.Record) []byte {
 
 // redactor returns the function that makes a record's copy for the errors table. It is not safe for concurrent use.
 func (w *worker) redactor() func(context.Context, convert.Record) (convert.Record, error) {
-	redactor := convert.NewRedactor(w.def.IngestionSpec, w.o.Schemas)
+	former := w.presentNames()
+	dropped := former.Dropped()
+	ofExcluded := convert.NewRedactor(w.def.IngestionSpec, nil, w.o.Schemas)
+	ofDroppedToo := convert.NewRedactor(w.def.IngestionSpec, former, w.o.Schemas)
 	return func(ctx context.Context, record convert.Record) (convert.Record, error) {
+		redactor := ofExcluded
+		if mayHaveDropped(&record, dropped) { // any other stays whole, also if it cannot be decoded
+			redactor = ofDroppedToo
+		}
 		if redactor == nil {
 			return record, nil
 		}

@@ -4,13 +4,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
-	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/debezium"
 	"github.com/tidemark-io/tidemark/internal/job/rebuild"
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -19,7 +18,8 @@ import (
 // Debezium's events cannot tell a renamed column from one that was dropped and another that was added. Either guess can leave wrong
 // rows, so the ingestion waits until a person has renamed, dropped or added a column of the table.
 
-// possibleRename is an event that lacks columns of the one before it, and has others that the table lacks.
+// possibleRename is an event that lacks columns of the one before it, and has others that the table lacks. It may also have
+// lost none, if it has gained one that the table has dropped.
 type possibleRename struct {
 	index        int32
 	lost, gained []string
@@ -42,7 +42,8 @@ func (r *run) findRename(table *tablecatalog.Table, primaryKey []string, changes
 		before = columns
 		lost := slices.DeleteFunc(m.Dropped, func(name string) bool { return i == 0 && !isStored(name) })
 		gained := slices.DeleteFunc(m.Added, func(name string) bool { return isStored(name) || r.converter.Excludes(name) })
-		if len(lost) > 0 && len(gained) > 0 {
+		returns := table != nil && slices.ContainsFunc(gained, func(name string) bool { return r.worker.formerNames(table)[name].IsDropped })
+		if (len(lost) > 0 && len(gained) > 0) || returns {
 			return &possibleRename{index: int32(i), lost: lost, gained: gained}
 		}
 	}
@@ -58,6 +59,10 @@ func (r *run) planRename(table *tablecatalog.Table, records []convert.Record, ch
 	case rename.index > 0:
 		return isolating(rename.index), nil
 	}
+	if len(rename.lost) == 0 {
+		return r.awaitDecision(records, fmt.Errorf("the source gained %q, and the table has dropped such a column; "+
+			"to store it, run 'tidemark table alter %s --add', and otherwise add it to the ingestion's --exclude", rename.gained, table.Name))
+	}
 	pairs := []string{"OLD=NEW"}
 	if len(rename.lost) == len(rename.gained) {
 		pairs = nil
@@ -67,60 +72,10 @@ func (r *run) planRename(table *tablecatalog.Table, records []convert.Record, ch
 	}
 	cause := fmt.Errorf("the source lost %q and gained %q; after a rename run `%s`, and otherwise `%s`", rename.lost, rename.gained,
 		tableCommand("alter", table, "--rename", cmdline.JoinList(pairs...)), tableCommand("alter", table, "--drop", cmdline.JoinList(rename.lost...)))
-	if slices.ContainsFunc(table.Versions, func(v arrowcast.Version) bool { return v.Schema.HasField(rename.gained[0]) }) {
+	if r.worker.formerNames(table)[rename.gained[0]].IsDropped {
 		cause = fmt.Errorf("%w; but if the event is from before %q was dropped, add that to the ingestion's --exclude", cause, rename.gained[0])
 	}
 	return r.awaitDecision(records, cause)
-}
-
-// planFormerNames handles events from before a rename, which another partition or a restarted connector can still send. The plan is
-// zero if there are none.
-func (r *run) planFormerNames(table *tablecatalog.Table, changes *convert.Changes) plan {
-	if convert.IsDocumentKey(table.Options.PrimaryKey) {
-		return plan{}
-	}
-	var first map[string]string
-	var latest []convert.SourceColumn
-	for i := range changes.Events {
-		columns := changes.Events[i].Columns
-		if len(columns) == 0 || slices.Equal(columns, latest) {
-			continue
-		}
-		names := r.formerNames(table, columns)
-		if latest == nil {
-			first = names
-		} else if !maps.Equal(names, first) {
-			return isolating(int32(i))
-		}
-		latest = columns
-	}
-	return plan{formerNames: first}
-}
-
-// formerNames returns the present names of those of an event's columns that the table has renamed, or nil. A name is a new column
-// instead if the event also has the renamed one, or if the event before it had neither.
-func (r *run) formerNames(table *tablecatalog.Table, columns []convert.SourceColumn) (names map[string]string) {
-	renamed := sync.OnceValue(func() map[string]string { return renamedColumns(table) })
-	has := func(columns []convert.SourceColumn, name string) bool {
-		return slices.ContainsFunc(columns, func(c convert.SourceColumn) bool { return c.Name == name })
-	}
-	for _, c := range columns {
-		if table.Newest().Schema.HasField(c.Name) || r.converter.Excludes(c.Name) {
-			continue
-		}
-		name, isRenamed := renamed()[c.Name]
-		if !isRenamed || has(columns, name) || slices.Contains(table.Options.PrimaryKey, name) {
-			continue
-		}
-		if before := r.worker.tracker.sourceColumns(); !has(before, name) && !has(before, c.Name) {
-			continue
-		}
-		if names == nil {
-			names = map[string]string{}
-		}
-		names[c.Name] = name
-	}
-	return names
 }
 
 // awaitDecision holds up the first of some records, or fails it if a person has decided to skip it.
@@ -137,11 +92,11 @@ func (r *run) awaitDecision(records []convert.Record, cause error) (plan, error)
 
 // renamedColumns returns the present names of a table's columns by their former ones.
 func renamedColumns(t *tablecatalog.Table) map[string]string {
-	return tableservice.RestChangesOf(t, protocol.Reshape{}).Renamed()
+	return t.FormerNames(protocol.Reshape{}).Renamed()
 }
 
-// checkNoRenames refuses to decode a topic of Debezium again if its earlier events have a column under another name. Unlike the
-// ingestion, a refill cannot wait for a person at that event.
+// checkNoRenames refuses to decode a topic of Debezium again if its earlier events have a column under another name, unless the
+// new table learns of that. It never does for the key.
 func (rf *Refills) checkNoRenames(d *definition) error {
 	t := rf.definitions.tableOf(d)
 	if t == nil || d.Format != protocol.FormatDebezium {
@@ -149,7 +104,8 @@ func (rf *Refills) checkNoRenames(d *definition) error {
 	}
 	renamed := renamedColumns(t)
 	for _, former := range slices.Sorted(maps.Keys(renamed)) {
-		if !slices.Contains(d.Exclude, former) {
+		isFollowed := rf.o.Meta.View().Level() >= meta.LevelRelease0120 && !slices.Contains(t.Options.PrimaryKey, renamed[former])
+		if !isFollowed && !slices.Contains(d.Exclude, former) {
 			return tableservice.Errorf(tableservice.Precondition, "column %q was renamed to %q, so the new table would have the earlier values in a "+
 				"column of their own; %s", former, renamed[former], rebuild.AllowLossHint)
 		}

@@ -1,16 +1,22 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
+	"github.com/tidemark-io/tidemark/internal/meta/supervisor"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -19,11 +25,14 @@ func (d *definition) isReplaying() bool { return d.Replay != nil && !d.Replay.Do
 // Replay begins to move the records that now fit from the errors table into the table, unless that is under way.
 func (s *Service) Replay(ctx context.Context, body protocol.Named) (*protocol.Ingestion, error) {
 	return s.lifecycle.Do(ctx, "replay", body.Name, func(ctx context.Context, d *definition) error {
-		if d.Topics != "" || d.isReplaying() {
+		if d.Topics != "" {
 			return nil
 		}
-		if t, err := s.o.Catalog.Table(s.errorsTables.nameOf(d)); err == nil && t.Buckets > 1 {
-			return invalid("table %q has several buckets, so its records cannot be read in their order", t.Name)
+		if err := s.checkReplayable(ctx, d); err != nil {
+			return tableservice.Errorf(tableservice.Precondition, "ingestion %q cannot replay: %s", d.Name, tableservice.Message(err))
+		}
+		if d.isReplaying() {
+			return nil
 		}
 		if t := s.definitions.tableOf(d); t != nil && t.Keyed() && t.Partitioned && t.Lifecycle.Edit != "" {
 			warning.Add(ctx, "if a partition of table %q was dropped, the replay stores its records all the same", t.Name)
@@ -41,6 +50,35 @@ func (s *Service) Replay(ctx context.Context, body protocol.Named) (*protocol.In
 		}
 		return jobrecord.Remove(ctx, s.o.Meta, tablecatalog.SourceKey(previous.Run))
 	})
+}
+
+// checkReplayable returns what would stall a replay. That would also keep the ingestion from reading, and a rebuild from its swap.
+func (s *Service) checkReplayable(ctx context.Context, d *definition) error {
+	if s.o.Owner(s.o.Meta.View(), d.Name) == supervisor.NoOwner {
+		return errors.New(tablejob.NoOwnerReason)
+	}
+	d = cmp.Or(s.definitions.followTable(d), d)
+	ctx = s.o.AsCreator(ctx, d.Creator)
+	if err := cmp.Or(d.checkCreator(ctx), d.authorize(ctx), s.definitions.checkEarlierTopics(ctx, d)); err != nil {
+		return err
+	}
+	if d.TableID != 0 {
+		t, err := storedTable{o: s.o, def: d}.table()
+		if err != nil {
+			return err
+		}
+		if err := d.checkUnmatched(t); err != nil {
+			return err
+		}
+	}
+	t, err := s.o.Catalog.Table(s.errorsTables.nameOf(d))
+	switch {
+	case err != nil: // there is nothing to replay
+		return nil
+	case t.Buckets > 1:
+		return fmt.Errorf("table %q has several buckets, so its records cannot be read in their order", t.Name)
+	}
+	return cmp.Or(checkErrorsTable(t), auth.Authorize(ctx, auth.Write, auth.Topic(t.Name)))
 }
 
 // errRedefined ends a replay's attempt after a change of the definition, whose next worker goes on.
@@ -63,6 +101,9 @@ func (p replayer) replay(ctx context.Context) error {
 	job := replay.Job{
 		Ingestion: p, Errors: p.run.worker.errorsTable(), State: *p.run.def.Replay, FormerRuns: p.run.def.FormerRuns,
 		OwnSources: p.run.def.ownSources(), SinceMs: p.run.def.firstCreatedMs(), NowMs: func() int64 { return p.run.o.Now().UnixMilli() },
+	}
+	if former := p.run.def.FormerSettings; former != nil {
+		job.ForgottenUntilMs = former.ForgottenMs
 	}
 	if t := p.run.def.Truncation; t != nil {
 		job.Truncation = &replay.Position{Partition: t.Partition, Offset: t.Offset}
@@ -131,20 +172,6 @@ func (p replayer) ReadTopic(ctx context.Context, sinceMs int64, first map[int32]
 	return nil
 }
 
-func (p replayer) KeyConverter(table *tablecatalog.Table) *convert.Converter {
-	c := convert.New(keysOnly(p.run.def.IngestionSpec), p.run.worker.schemas(), p.run.roundBytes)
-	c.SetTableOptions(table.Options)
-	c.UseKeyEvidence(new(p.run.worker.tracker.keyEvidence()))
-	return c
-}
-
-// keysOnly returns the settings that convert records to the primary key alone.
-func keysOnly(spec protocol.IngestionSpec) protocol.IngestionSpec {
-	spec.IgnoreExtra = true
-	spec.SoftDeletes = false
-	return spec
-}
-
 func (p replayer) Convert(ctx context.Context, records []convert.Record) (replay.Converted, error) {
 	if err := p.run.checkRights(ctx); err != nil {
 		return replay.Converted{}, err
@@ -194,6 +221,6 @@ func (p replayer) Store(ctx context.Context, c replay.Converted, veto func(int32
 		written = append(written, result.sent.to)
 	}
 	commit()
-	p.run.worker.tracker.update(func(stored *progress) { stored.addCaveats(c.Batch.Caveats...) })
+	p.run.worker.tracker.update(func(stored *progress) { stored.noteValues(c.Batch) })
 	return written, nil
 }

@@ -29,6 +29,7 @@ func (f *follower) decodeRound(ctx context.Context, chunks []chunk) *round {
 	}
 	err = supervisor.Guard(f.log, func() error {
 		records := recordsOf(chunks)
+		f.ahead.SetFormerNames(f.worker.fixedNames(table))
 		changes, err := f.ahead.Decode(ctx, records, table.Newest().Schema)
 		if err == nil {
 			next.whole = group{records: records, changes: changes, schemaID: table.Newest().ID}
@@ -152,9 +153,13 @@ func explain(record *convert.Record, err error) string {
 	return supervisor.Shorten(fmt.Sprintf("partition %d, offset %d: %v", record.Partition, record.Offset, err))
 }
 
-// explain is for a reason that is stored or logged. With exclusions it quotes no value, since that could be of an excluded field.
-func (d *definition) explain(record *convert.Record, err error) string {
-	if len(d.Exclude) > 0 {
+// explain is for a reason that is stored or logged. It quotes no value if that could be of an excluded or dropped field.
+func (w *worker) explain(record *convert.Record, err error) string {
+	return w.def.explain(record, err, w.presentNames().Dropped())
+}
+
+func (d *definition) explain(record *convert.Record, err error, dropped [][]string) string {
+	if len(d.Exclude) > 0 || mayHaveDropped(record, dropped) {
 		err = errors.New(convert.RedactReason(err.Error(), convert.Record{}))
 	}
 	return explain(record, err)

@@ -12,7 +12,7 @@ import (
 func TestAStoredReasonQuotesNoValueIfFieldsAreExcluded(t *testing.T) {
 	var d definition
 	cause := errors.New(`field "login": "ana:secret" is no number`)
-	require.Contains(t, d.explain(&convert.Record{}, cause), "ana:secret")
+	require.Contains(t, d.explain(&convert.Record{}, cause, nil), "ana:secret")
 	d.Exclude = []string{"password"}
-	require.Equal(t, `partition 0, offset 0: field "login": (redacted) is no number`, d.explain(&convert.Record{}, cause))
+	require.Equal(t, `partition 0, offset 0: field "login": (redacted) is no number`, d.explain(&convert.Record{}, cause, nil))
 }

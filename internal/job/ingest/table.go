@@ -148,6 +148,7 @@ func (r *run) fit(ctx context.Context, table *tablecatalog.Table, records []conv
 	if err := cmp.Or(checkNoDefaults(table), r.def.checkUnmatched(table)); err != nil {
 		return plan{}, tablejob.Lasting(err)
 	}
+	former := r.worker.formerNames(table)
 	table, changes, err := r.widenForFailures(ctx, table, records, changes)
 	if err != nil {
 		return plan{}, err
@@ -170,7 +171,14 @@ func (r *run) fit(ctx context.Context, table *tablecatalog.Table, records []conv
 			fitting = append(fitting, part)
 			continue
 		}
-		err := r.target.alter(ctx, table, growth)
+		latest, err := r.table()
+		if err != nil {
+			return plan{}, err
+		}
+		if !r.worker.formerNames(latest).Equal(former) { // the growth might undo a rename or a drop
+			return r.convert(ctx, group{records: records})
+		}
+		err = r.target.alter(ctx, table, growth)
 		switch {
 		case err == nil:
 			fitting = append(fitting, part)

@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
@@ -60,6 +63,45 @@ func (ds *definitions) followTable(d *definition) *definition {
 	following.bindTo(successor)
 	following.adoptShape(successor, renames)
 	return &following
+}
+
+// recountRest lowers the saved count of the records with a value in _rest to what a rebuild has left there. following is the
+// definition for the new table. A failure only leaves the count too high.
+func (w *worker) recountRest(ctx context.Context, following *definition) {
+	p, err := loadProgress(w.o.Meta.View(), w.def)
+	t := w.definitions.tableOf(following)
+	if err != nil || p.Rest == 0 || t == nil || !hasRest(t) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), recountTimeout)
+	defer cancel()
+	counted, err := w.o.Tables.Plans.Count(ctx, t.Name, flightrpc.Selection{Filter: decode.RestColumn + " is not null"})
+	if err == nil && counted.Rows < p.Rest {
+		p.Rest = counted.Rows
+		p.forgetMovedRest(t)
+		following.InheritsRest = following.InheritsRest || counted.Rows > 0
+		_, err = jobrecord.Swap(ctx, w.o.Meta, w.def.progressKey(), p.Version, p, errChanged)
+	}
+	if err != nil {
+		w.log.Debug("the values in _rest were not counted again", "error", err)
+	}
+}
+
+// forgetMovedRest leaves out the paths whose values a rebuild has moved to the columns of a table.
+func (p *progress) forgetMovedRest(t *tablecatalog.Table) {
+	p.Misfits = slices.DeleteFunc(p.Misfits, func(m convert.Misfits) bool { return p.Rest == 0 || m.MakeText(t.Newest().Schema.Fields()) < 0 })
+	p.RestPaths = slices.DeleteFunc(p.RestPaths, func(path protocol.RestPath) bool {
+		isMisfit := slices.ContainsFunc(p.Misfits, func(m convert.Misfits) bool { return strings.HasPrefix(m.Path, path.Path) })
+		return p.Rest == 0 || (!isMisfit && hasPath(t.Newest().Schema.Fields(), path.Path))
+	})
+}
+
+// hasPath takes names that are joined by dots.
+func hasPath(fields []arrow.Field, path string) bool {
+	return slices.ContainsFunc(fields, func(f arrow.Field) bool {
+		within, isParent := strings.CutPrefix(path, f.Name+".")
+		return f.Name == path || (isParent && hasPath(arrowcast.Children(f.Type), within))
+	})
 }
 
 // setTableName leaves the errors table's name as it is.

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/replay"
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -28,6 +30,8 @@ type resolution struct {
 	Missed int64 `json:"missed,omitempty"`
 	// Unreplayable counts the unresolved errors from before a new start that no replay takes, as when their topic is gone.
 	Unreplayable int64 `json:"unreplayable,omitempty"`
+	// Removed is by how much the errors of the progress exceed those that the latest replay has kept. It needs [meta.LevelRelease0120].
+	Removed *int64 `json:"removed,omitempty"`
 	// AcceptedBelow has for each partition the offset below which a user has accepted all errors.
 	AcceptedBelow []int64      `json:"accepted_below,omitempty"`
 	Caveats       caveatCounts `json:"caveats,omitempty"`
@@ -47,6 +51,17 @@ func (d *definition) resolved() resolution {
 func (d *definition) unresolved(counts protocol.IngestionCounts) (rejected, missed int64) {
 	r := d.resolved()
 	return max(counts.Errors-r.Errors, 0), max(counts.Missed-r.Missed, 0)
+}
+
+// removedErrors returns how many of the progress's errors replays have taken out of the errors table.
+func (d *definition) removedErrors() int64 {
+	switch removed := d.resolved().Removed; {
+	case removed != nil:
+		return *removed
+	case d.Replay != nil: // of an earlier release
+		return d.Replay.Moved + d.Replay.Skipped
+	}
+	return 0
 }
 
 // describeDifferences returns the warnings that [Service.Accept] ends.
@@ -97,7 +112,9 @@ func (s *Service) Accept(ctx context.Context, body protocol.Named) (*protocol.In
 		if w := s.progresses.trackingWorker(d); w != nil { // counts that a crash lowered would hide later errors
 			w.save(ctx)
 		}
-		d.Resolved = &resolution{Errors: p.Errors, Missed: p.Missed, AcceptedBelow: nextOffsets(p.Positions), Caveats: d.acceptedCaveats(p.Caveats)}
+		d.Resolved = &resolution{
+			Errors: p.Errors, Missed: p.Missed, Removed: d.resolved().Removed, AcceptedBelow: nextOffsets(p.Positions), Caveats: d.acceptedCaveats(p.Caveats),
+		}
 		return s.definitions.store(ctx, d)
 	})
 }
@@ -126,16 +143,36 @@ func (et *errorsTables) countUnresolved(ctx context.Context, d *definition, runs
 	return count, nil
 }
 
-// resolvedAfter returns the definition's resolution after a step of its replay.
+// resolvedAfter returns the definition's resolution after a step of its replay. After the last, it corrects the last error.
 func (w *worker) resolvedAfter(ctx context.Context, state replay.State) (*resolution, error) {
 	if !state.Done {
 		return w.def.Resolved, nil
 	}
 	p, _ := w.tracker.snapshot()
 	left, err := w.errorsTables.countUnresolved(ctx, w.def, replay.FormerRun{Run: state.Run, Below: nextOffsets(p.Positions)})
+	if err != nil {
+		return nil, err
+	}
+	var kept int64
+	var lastError string
+	err = w.errorsTable().Reasons(ctx, state.Run, func(at replay.Position, why reason.Reason) {
+		if at.Offset < p.position(at.Partition).Next && !strings.HasSuffix(why.Text, missedSuffix) { // as the progress counts them
+			kept++
+		}
+		if !why.Code.IsSuperseded() {
+			lastError = explain(&convert.Record{Partition: at.Partition, Offset: at.Offset}, why)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	w.tracker.update(func(p *progress) { p.LastError = lastError })
 	r := w.def.resolved()
 	r.Errors = p.Errors - left
-	return &r, err
+	if w.o.Meta.View().Level() >= meta.LevelRelease0120 {
+		r.Removed = new(p.Errors - kept)
+	}
+	return &r, nil
 }
 
 // detachUnresolved makes a definition keep its unresolved records without its progress, which is about to be removed.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -43,6 +44,8 @@ type worker struct {
 
 	// lost is definition.Lost, with what this worker has found since.
 	lost sync.Map
+
+	names atomic.Pointer[knownNames] // see [worker.formerNames]
 
 	// isSaved means that the object store's catalog has the definition. Only attempts use it.
 	isSaved bool
@@ -86,6 +89,9 @@ func (w *worker) Run(ctx context.Context) error {
 	}
 	if following := w.definitions.followTable(w.def); following != nil {
 		w.job.Restarting(supervisor.Whole, errRedefined)
+		if following.TableID != w.def.TableID {
+			w.recountRest(ctx, following)
+		}
 		return w.definitions.store(ctx, following)
 	}
 	stored, err := loadProgress(w.o.Meta.View(), w.def)
@@ -118,7 +124,10 @@ func (w *worker) attempt(ctx context.Context) error {
 	if err := w.saveDefinition(ctx); err != nil {
 		return err
 	}
-	if err := w.checkEarlierTopics(ctx); err != nil {
+	if err := w.sleepWhileEnded(ctx); err != nil {
+		return err
+	}
+	if err := w.definitions.checkEarlierTopics(ctx, w.def); err != nil {
 		return err
 	}
 	table := storedTable{o: w.o, def: w.def}
@@ -129,7 +138,7 @@ func (w *worker) attempt(ctx context.Context) error {
 		return replayer{run: newRun(w, table, w.def.Replay.Run)}.replay(ctx)
 	}
 	err := newFollower(newRun(w, table, w.def.Source)).follow(ctx)
-	if errors.Is(err, errPartitionsAdded) {
+	if errors.Is(err, errPartitionsAdded) || (err != nil && ctx.Err() == nil && w.progresses.isIdle(w.def)) {
 		return w.attempt(ctx)
 	}
 	return err
@@ -171,6 +180,9 @@ func (w *worker) report() (p progress, loaded bool) {
 
 // failures returns those of the job, or else the one that a restart or a move has not ended.
 func (w *worker) failures() (failures []supervisor.Failure, needsPerson bool) {
+	if w.progresses.isIdle(w.def) {
+		return nil, false
+	}
 	failures = w.job.Failures()
 	inherited := w.tracker.inheritedFailure()
 	if len(failures) == 0 && inherited != "" {

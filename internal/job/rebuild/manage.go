@@ -201,7 +201,8 @@ func (s *Service) stage(change *tablecatalog.Change, r *record, old *tablecatalo
 			return nil, err
 		}
 	}
-	return p, s.o.Catalog.Stage(change, r.stagedName(), old, p.schema, p.options, s.o.Now().UnixMilli())
+	former := s.o.Catalog.InheritedNames(old, r.Shape)
+	return p, s.o.Catalog.Stage(change, r.stagedName(), old, former, p.schema, p.options, s.o.Now().UnixMilli())
 }
 
 // find returns the record of a table's latest rebuild, or of the one that replaced or was to replace the table with an id.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/formernames"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/changelogmap"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -51,6 +52,8 @@ type Lifecycle struct {
 	Ancestry
 	// Moved has an entry for each predecessor that existed at the latest swap. Release 0.10.0 drops it.
 	Moved map[meta.TableID]MovedFields `json:"moved,omitempty"`
+	// FormerNames has the renames and drops in the tables that this one has replaced. It needs [meta.LevelRelease0120].
+	FormerNames formernames.Names `json:"former_names,omitempty"`
 	// StagedMs is when a rebuild created the table, in ms since 1970, and 0 before release 0.7.0. Copied rows keep earlier times. The consumers
 	// of a changelog must get all of them once more, so its retention and its topic treat no change as older than this.
 	StagedMs int64 `json:"staged_ms,omitempty"`
@@ -189,13 +192,13 @@ func (c *Change) Drop(t *Table) {
 	}
 }
 
-// Stage adds to a change the creation of a staged table. It returns the errors of [Catalog.CheckCreate].
-func (c *Catalog) Stage(change *Change, name string, owner *Table, schema *arrow.Schema, options protocol.Options, nowMs int64) error {
+// Stage adds to a change the creation of a staged table. former is from [Catalog.InheritedNames]. It returns the errors of [Catalog.CheckCreate].
+func (c *Catalog) Stage(change *Change, name string, owner *Table, former formernames.Names, schema *arrow.Schema, options protocol.Options, nowMs int64) error {
 	command, proposed, err := c.planCreate(name, schema, options)
 	if err != nil {
 		return err
 	}
-	command.Options = encodeOptions(proposed.Options, Lifecycle{Phase: Staged, Owner: owner.Name, StagedMs: nowMs})
+	command.Options = encodeOptions(proposed.Options, Lifecycle{Phase: Staged, Owner: owner.Name, FormerNames: former, StagedMs: nowMs})
 	change.Command.Create = append(change.Command.Create, command)
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/formernames"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -30,6 +31,20 @@ func (t *Table) Identity() routing.Identity {
 // Lineage tells which tables this one has replaced.
 func (t *Table) Lineage() routing.Lineage {
 	return routing.Lineage{Identity: t.Identity(), Predecessors: t.Lifecycle.Predecessors}
+}
+
+// FormerNames returns what has become of the names of the table's columns, also through its rebuilds, and then through a reshape,
+// which may be zero. It takes time for each version of the schema.
+func (t *Table) FormerNames(shape protocol.Reshape) formernames.Names {
+	return formernames.History{Versions: t.Versions, Inherited: t.Lifecycle.FormerNames, Predecessors: t.Lifecycle.Predecessors}.After(shape)
+}
+
+// InheritedNames returns the [Lifecycle.FormerNames] of the table that a rebuild makes of old.
+func (c *Catalog) InheritedNames(old *Table, shape protocol.Reshape) formernames.Names {
+	if c.log.View().Level() < meta.LevelRelease0120 {
+		return nil
+	}
+	return old.FormerNames(shape)
 }
 
 // Retirement returns the lifecycle that a table gets when another takes its name.

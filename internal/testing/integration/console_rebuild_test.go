@@ -49,7 +49,6 @@ func TestConsole_ATableIsCheckedAndRebuilt(t *testing.T) {
 	c.has("POST table/rebuild/check?name=orders", `{"primary_key":["cust"],"keep":"last","where":""}`, "[reason,left_out]", `["",1]`)
 
 	const shape = `{"buckets":3,"types":"id int32","rename":{"cust":"customer"},"add":"city string"}`
-	c.expect(http.StatusBadRequest, "POST table/rebuild/check?name=orders", shape) // the records still have the old name
 	c.expect(http.StatusOK, "POST topic/record?name=orders", `{"value":"{\"id\":3,\"customer\":\"Bo\"}"}`)
 	c.await("GET ingestion?name=orders", "records", "3")
 	c.has("POST table/rebuild/check?name=orders", shape, "[reason,columns.#.name]", `["",["id","customer","city"]]`)

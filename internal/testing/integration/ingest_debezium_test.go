@@ -407,8 +407,8 @@ func TestIngest_AColumnThatMayBeRenamedWaitsForADecision(t *testing.T) {
 		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"amount": "total"}}))
 		r.caughtUp()
 		require.ElementsMatch(t, []string{`{"id":1,"total":5}`, `{"id":2,"total":7}`}, r.read("rows"))
-		_, err := r.startRebuild(protocol.RebuildIngestion{}, `{}`)
-		require.ErrorContains(t, err, `column "amount" was renamed to "total"`)
+		r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildDone)
+		require.ElementsMatch(t, []string{`{"id":1,"total":5}`, `{"id":2,"total":7}`}, r.read("rows"))
 
 		c.event("c", `"id":3`, `"total":1,"note":"added"`)
 		c.event("c", `"id":4`, `"total":1,"city":"Oslo"`)

@@ -146,3 +146,40 @@ func TestIngest_AReplayAfterARebuildOverwritesNothingThatOthersMayHaveWrittenBef
 		require.ElementsMatch(t, append(want, `{"k":"later","n":100000}`), r.read("rows"))
 	})
 }
+
+func TestIngest_AReplayReplacesNoRowThatWasStoredUnderOtherSettings(t *testing.T) {
+	const columnOfUser = `{"columns":[{"name":"id","path":"user.id"}],"exclude":["id"]}`
+	for name, c := range map[string]struct {
+		rejected, later string
+		change          func(*ingestRig)
+	}{
+		"no key now":      {`{"user":{"id":7},"v":"old"}`, `{"id":7,"v":"new"}`, func(r *ingestRig) { require.NoError(r.t, r.alter(columnOfUser)) }},
+		"another key now": {`{"user":{"id":7},"v":"old"}`, `{"id":7,"user":{"id":8},"v":"new"}`, func(r *ingestRig) { require.NoError(r.t, r.alter(columnOfUser)) }},
+		"another format": {`{"op":"c","after":{"id":7,"v":"old"}}`, `{"id":7,"v":"new","op":"x","source":{}}`, func(r *ingestRig) {
+			require.NoError(r.t, r.alter(`{"format":"debezium"}`))
+		}},
+		"filtered now": {`{"id":7,"v":"old","n":1000}`, `{"id":7,"v":"new"}`, func(r *ingestRig) {
+			r.widen("n int64")
+			require.NoError(r.t, r.alter(`{"where":"n > 0","skip_unmatched":true}`))
+		}},
+		"a new ingestion": {`{"user":{"id":7},"v":"old"}`, `{"id":7,"user":{"id":8},"v":"new"}`, func(r *ingestRig) {
+			require.NoError(r.t, r.tables.DeleteIngestion(r.ctx, "i"))
+			spec := protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows", Exclude: []string{"id"}, Columns: []protocol.IngestionColumn{{Name: "id", Path: "user.id"}}}
+			r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec, From: protocol.Place{BeforeEnd: new(int64)}}))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				options := protocol.Options{PrimaryKey: []string{"id"}}
+				r.create(protocol.IngestionSpec{Format: "json", Strict: true, IgnoreExtra: true, Schema: columns(t, "id int64, v string, n int8"), Options: options})
+				r.produce(0, c.rejected, c.later)
+				require.EqualValues(t, 1, r.caughtUp().Errors)
+				c.change(r)
+				require.EqualValues(t, 1, r.replay().Kept)
+				require.Regexp(t, "newerrecord|underothersettings", strings.ReplaceAll(r.reasons(), " ", ""))
+				require.Equal(t, []string{`{"id":7,"v":"new"}`}, r.read("rows", "id", "v"))
+			})
+		})
+	}
+}

@@ -522,8 +522,6 @@ func TestIngest_ATableIsRebuiltOnlyIfItsIngestionCanGoOn(t *testing.T) {
 		rename := protocol.Reshape{Rename: map[string]string{"cust": "customer"}}
 		for reason, shape := range map[string]protocol.Reshape{
 			"would not fit the new one: partition 0, offset 1": {PrimaryKey: []string{"zone"}},
-			"would not fit the new one":                        {Rename: map[string]string{"k": "id"}},
-			`still have the field "cust"`:                      rename,
 			"they would come back":                             {Drop: []string{"_deleted_at"}},
 		} {
 			body := protocol.RebuildTable{Name: "rows", Reshape: shape}
@@ -532,18 +530,16 @@ func TestIngest_ATableIsRebuiltOnlyIfItsIngestionCanGoOn(t *testing.T) {
 			_, err = r.tables.RebuildTable(r.ctx, body)
 			require.ErrorContains(t, err, reason)
 		}
-		r.produce(0, `{"k":3,"customer":"c"}`)
-		r.caughtUp()
 		rename.Drop = []string{"zone"}
-		ended := r.awaitRebuild(r.startTableRebuild(rename), protocol.RebuildDone)
-		require.Contains(t, fmt.Sprint(ended.Notes), `still have "zone"`)
-		r.produce(0, `{"k":4,"customer":"d"}`)
+		require.NotContains(t, fmt.Sprint(r.awaitRebuild(r.startTableRebuild(rename), protocol.RebuildDone).Notes), "still have")
+		r.produce(0, `{"k":3,"cust":"c","zone":"y"}`, `{"k":4,"customer":"d"}`)
 		r.caughtUp()
+		require.NotContains(t, r.columnTypes(), "zone")
 		require.ElementsMatch(t, []string{`{"customer":"a"}`, `{"customer":"b"}`, `{"customer":"c"}`, `{"customer":"d"}`}, r.read("rows", "customer"))
 	})
 }
 
-func TestIngest_ARebuildStopsIfAFieldWasRenamedOnlyInTheTable(t *testing.T) {
+func TestIngest_ARebuildFollowsTheRenamesInTheTable(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
 		r.create(protocol.IngestionSpec{})
@@ -552,11 +548,7 @@ func TestIngest_ARebuildStopsIfAFieldWasRenamedOnlyInTheTable(t *testing.T) {
 		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"cust": "customer", "u": "user"}}))
 		r.caughtUp()
 		before := r.read("rows")
-		ended := r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildStopped)
-		require.Equal(t, []string{
-			`rows with a value in "customer": 2 in the table, 0 from the topic`,
-			`rows with a value in "user.y": 1 in the table, 0 from the topic`,
-		}, ended.Findings)
+		r.rebuild(protocol.RebuildIngestion{}, `{}`, protocol.RebuildDone)
 		require.Equal(t, before, r.read("rows"))
 
 		r.rebuild(protocol.RebuildIngestion{}, `{"columns":[{"name":"customer","path":"cust"},{"name":"user","path":"u"}]}`, protocol.RebuildDone)

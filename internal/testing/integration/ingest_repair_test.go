@@ -367,3 +367,64 @@ func TestIngest_AnIngestionThatIsCreatedAgainReplaysTheErrorsThatItDidNotReadAga
 		require.ElementsMatch(t, []string{`{"k":"own","n":1000}`, `{"k":"written","n":7}`, `{"k":"again","n":1000}`}, r.read("rows"))
 	})
 }
+
+func TestIngest_AReplayThatCannotRunIsRefused(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(narrow(t, protocol.Options{}))
+		r.produce(0, `{"n":1}`, `{"n":1000}`)
+		r.caughtUp()
+		require.NoError(t, r.tables.DropTable(r.ctx, "rows"))
+		_, err := r.tables.ReplayIngestion(r.ctx, "i")
+		require.ErrorContains(t, err, `cannot replay: table "default.rows" was dropped`)
+		require.Nil(t, r.caughtUp().Replay)
+	})
+}
+
+func TestIngest_CountsAndTheLastErrorFollowAReplay(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(narrow(t, protocol.Options{}))
+		r.produce(0, `{"n":1}`, `{"n":100000}`, `{"n":1000}`)
+		r.caughtUp()
+		r.widen("n int16")
+		r.replay()
+		i := r.caughtUp()
+		require.Equal(t, []int64{2, 1}, []int64{i.Records, i.Errors})
+		require.Regexp(t, "offset 1: .*int16", i.LastError)
+		r.must(r.tables.AcceptIngestion(r.ctx, "i"))
+		require.EqualValues(t, 1, r.caughtUp().Errors)
+		r.widen("n int64")
+		r.replay()
+		require.Equal(t, protocol.IngestionCounts{Records: 3}, r.caughtUp().IngestionCounts)
+	})
+}
+
+func TestIngest_TheCountOfTheRestFollowsARebuild(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(protocol.IngestionSpec{Schema: columns(t, "a int64, b int64")})
+		r.produce(0, `{"a":"x"}`, `{"b":"y"}`)
+		require.EqualValues(t, 2, r.caughtUp().Rest)
+		r.reshape(protocol.Reshape{Types: columns(t, "a string")})
+		i := r.await(func(i *protocol.Ingestion) bool { return i.Rest == 1 })
+		require.Equal(t, []protocol.RestPath{{Path: "b", Values: 1}}, i.RestPaths)
+	})
+}
+
+func TestIngest_APreviewCountsRecordsWithoutTheKeyAndValuesInTheRest(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.produce(0, `{"id":1,"n":1}`, `{"n":2}`, `{"id":3,"n":"many"}`, `{"id":null}`)
+		spec := protocol.IngestionSpec{Name: "i", Topic: "t", Table: "rows", Schema: columns(t, "n int64"), Options: protocol.Options{PrimaryKey: []string{"id"}}}
+		for range 2 { // for a new table, and for one that exists
+			check, err := r.tables.CheckIngestion(r.ctx, protocol.CreateIngestion{IngestionSpec: spec})
+			require.NoError(t, err)
+			require.Regexp(t, `^2 of the first 4 records would not be stored; .*; 1 of the first 4 records would leave values in the column _rest, mostly at "n"`, check.Warning)
+			r.create(spec)
+			i := r.caughtUp()
+			require.Equal(t, []int64{2, 1}, []int64{i.Errors, i.Rest})
+			require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
+		}
+	})
+}

@@ -175,6 +175,7 @@ func TestWarnings_EveryWayOfReadingTellsOfMissingValuesAndAHeldUpIngestion(t *te
 		require.Empty(t, selecting["Read"]("amount"), "a rebuild does")
 
 		r.must(r.admin.DeleteTopic(r.ctx, "t"))
+		r.must(r.admin.CreateTopic(r.ctx, 1, 1, nil, "t"))
 		r.stopped(protocol.IngestionFailing, "was deleted")
 		got := warningsOf(tableclient.WithStaleReads(r.ctx), func(ctx context.Context) { r.must(r.tables.Count(ctx, "rows", "")) })
 		require.Equal(t, fmt.Sprintf(held, "failing"), got)
@@ -234,6 +235,10 @@ func TestWarnings_EveryWayOfReadingFailsWhileAnIngestionNeedsAPerson(t *testing.
 		expect(false) // a rejected record stops no reader
 
 		r.must(r.admin.DeleteTopic(r.ctx, "t"))
+		r.stopped(protocol.IngestionEnded, "")
+		expect(false) // the table has all its records
+
+		r.must(r.admin.CreateTopic(r.ctx, 1, 1, nil, "t"))
 		r.stopped(protocol.IngestionFailing, "was deleted")
 		expect(true)
 		r.must(r.tables.Count(r.ctx, "rows_errors", ""))

@@ -5,25 +5,31 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/format/table/formernames"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // parseChoices reads the settings that choose what is stored. The condition is nil without a filter.
 func parseChoices(spec protocol.IngestionSpec) (*reshaping, *condition, error) {
-	r, err := parseReshaping(spec)
+	return parseChoicesFor(spec, nil)
+}
+
+// parseChoicesFor is [parseChoices] for a table that has renamed or dropped columns.
+func parseChoicesFor(spec protocol.IngestionSpec, former formernames.Names) (*reshaping, *condition, error) {
+	r, err := parseReshaping(spec, former)
 	if err != nil {
 		return nil, nil, err
 	}
 	where, err := parseCondition(spec, r)
 	if where != nil && err == nil {
 		where.keepExcluded(r, spec)
+		where.followRenames(r.renamed)
 	}
 	return r, where, err
 }
@@ -65,17 +71,6 @@ func CheckUnmatched(spec protocol.IngestionSpec, options protocol.Options) error
 func (c *Converter) Excludes(column string) bool {
 	_, excluded := c.reshaping.excluded.field(column)
 	return excluded
-}
-
-// Rename makes the converter store some fields of each row in columns of other names. Call it before the first record.
-func (c *Converter) Rename(names map[string]string) {
-	for _, former := range slices.Sorted(maps.Keys(names)) {
-		if c.reshaping.copyNamed(names[former]) == nil {
-			c.reshaping.addCopy(copiedField{name: names[former], path: []string{former}})
-		}
-		c.reshaping.excluded = append(c.reshaping.excluded, []step{{name: former}})
-	}
-	c.values.reshape = c.reshapeDecoded
 }
 
 // decodeChosen is [Converter.decode] for the rows and fields that the definition chooses.
@@ -178,7 +173,7 @@ func (t *textChoice) filter(ctx context.Context, rows []jsonRows, table *arrow.S
 		}
 		tested = append(tested, int32(i))
 		for _, object := range r.objects {
-			test.add(object, int32(i))
+			test.add(renameJSON(c.reshaping.renamed, object, 0), int32(i))
 		}
 	}
 	matches, failures, err := test.run(ctx, func(index []int32) arrow.RecordBatch {

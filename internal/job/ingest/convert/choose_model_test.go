@@ -248,7 +248,7 @@ func TestEveryEncodingStoresTheRowsAndFieldsThatAModelChooses(t *testing.T) {
 }
 
 func requireRedacted(t *testing.T, spec protocol.IngestionSpec, schemas registry, records []Record, description string) {
-	redactor := NewRedactor(spec, schemas)
+	redactor := NewRedactor(spec, nil, schemas)
 	for _, record := range records {
 		redacted, changed, err := redactor.Redact(t.Context(), record)
 		require.NoError(t, err)

@@ -298,7 +298,7 @@ func TestSettingsThatCannotWorkAreRefused(t *testing.T) {
 }
 
 func TestARedactedRecordLosesOnlyItsExcludedFields(t *testing.T) {
-	redactor := NewRedactor(protocol.IngestionSpec{Exclude: []string{"user.ssn"}, Format: protocol.FormatDebezium}, registry{})
+	redactor := NewRedactor(protocol.IngestionSpec{Exclude: []string{"user.ssn"}, Format: protocol.FormatDebezium}, nil, registry{})
 	for value, want := range map[string]string{
 		`{"n": 1}`: `{"n": 1}`, "\x00\x00\x00\x00\x09\x02": "null",
 		`{"user":{"ssn":1},}`: "null", `{"user":{"ssn":1},"agent":"Mozil`: "null", "{\"n\":1}\nssn=1": "null",

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/format/table/formernames"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -98,6 +99,7 @@ type Converter struct {
 	documents    *decode.Flexible // likewise, for MongoDB
 	reshaping    *reshaping
 	where        *condition // nil without a filter
+	former       formernames.Names
 	maxBytes     int64
 	skipBefore   Order
 	sawEnvelope  bool
@@ -136,11 +138,16 @@ func New(spec protocol.IngestionSpec, schemas schema.Source, maxBytes int64) *Co
 		values:    newReader(schemas, decode.Options{Format: format, Subject: spec.Subject, MaxBytes: int(maxBytes), Epoch: epochUnits[spec.Epoch]}),
 		keys:      newReader(schemas, decode.Options{Key: true, MaxBytes: int(maxBytes), Epoch: epochUnits[spec.Epoch]}),
 	}
-	c.reshaping, c.where, _ = parseChoices(spec) // CheckSpec has passed
+	c.readChoices()
+	return c
+}
+
+func (c *Converter) readChoices() {
+	c.reshaping, c.where, _ = parseChoicesFor(c.spec, c.former) // CheckSpec has passed
+	c.values.reshape = nil
 	if !c.reshaping.isEmpty() {
 		c.values.reshape = c.reshapeDecoded
 	}
-	return c
 }
 
 // SkipBefore makes [Converter.Decode] leave out the creates, updates and deletes that a truncation has made void.

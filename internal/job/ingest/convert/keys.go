@@ -28,6 +28,8 @@ func (c *Converter) readKeys(ctx context.Context, records []Record, index []int3
 		schema, key.Data = unwrap(records[at].Key)
 		if schema == nil && len(columns) == 1 && isBareText(key) {
 			key.Data = asObject(columns[0], key.Data)
+		} else if schema == nil && !c.debezium() {
+			key.Data = renameJSON(c.reshaping.renamed, key.Data, 0)
 		}
 		if c.debezium() && len(columns) == 1 && columns[0].Name == documentIDField {
 			id, err := c.documentID(ctx, records[at])
@@ -50,6 +52,9 @@ func (c *Converter) readKeys(ctx context.Context, records []Record, index []int3
 		}
 		keys.Failures = slices.Concat(keys.Failures, result.failures, Part{Index: result.nulls}.Fail(errNoKey))
 		for _, part := range result.parts {
+			if len(c.reshaping.renamed) > 0 && !c.debezium() {
+				part.Rows = asRows(renameFields(c.reshaping.renamed, asStruct(part.Rows)))
+			}
 			keys.add(part, false)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/format/table/formernames"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -31,9 +32,9 @@ type Redactor struct {
 	keys, values *decode.Decoder
 }
 
-// NewRedactor returns nil if a definition, which passes [CheckSpec], excludes nothing.
-func NewRedactor(spec protocol.IngestionSpec, schemas schema.Source) *Redactor {
-	r, err := parseReshaping(spec)
+// NewRedactor returns nil if a definition, which passes [CheckSpec], excludes nothing, and former, which may be nil, has no drop.
+func NewRedactor(spec protocol.IngestionSpec, former formernames.Names, schemas schema.Source) *Redactor {
+	r, err := parseReshaping(spec, former)
 	if err != nil || len(r.excluded) == 0 {
 		return nil
 	}

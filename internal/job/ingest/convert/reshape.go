@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
+	"github.com/tidemark-io/tidemark/internal/format/table/formernames"
 	"github.com/tidemark-io/tidemark/internal/format/table/softdelete"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -19,6 +20,8 @@ import (
 type reshaping struct {
 	excluded exclusions
 	copies   []copiedField
+	// renamed gives fields and copies the names that their columns have now. It applies last, so other paths have the records' names.
+	renamed formernames.Names
 	// excludesFromAllKeys is set once rows had a type for which [exclusions.namesKeyOfMap] holds.
 	excludesFromAllKeys bool
 }
@@ -34,7 +37,8 @@ type copiedField struct {
 	isTested, onlyDecoded, onlyNested bool
 }
 
-func parseReshaping(spec protocol.IngestionSpec) (*reshaping, error) {
+// parseReshaping takes the renames and drops of the table, or nil.
+func parseReshaping(spec protocol.IngestionSpec, former formernames.Names) (*reshaping, error) {
 	if spec.Format == protocol.FormatRaw && len(spec.Exclude)+len(spec.Columns) > 0 {
 		return nil, errors.New("the format raw has no fields to exclude or to make columns of")
 	}
@@ -45,7 +49,8 @@ func parseReshaping(spec protocol.IngestionSpec) (*reshaping, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &reshaping{excluded: excluded}
+	former = withoutReserved(former, spec)
+	r := &reshaping{excluded: append(excluded, droppedPaths(former)...), renamed: onlyRenames(former)}
 	for _, c := range spec.Columns {
 		path, err := parsePath(c.Path)
 		if err == nil {
@@ -114,12 +119,12 @@ func WithoutExcluded(columns arrowcast.Version, before, after protocol.Ingestion
 	if len(after.Exclude) == 0 {
 		return columns
 	}
-	r, _ := parseReshaping(after)
+	r, _ := parseReshaping(after, nil)
 	// A path with ** may be in any text, so that it would remove all of them at each rebuild.
 	after.Exclude = slices.DeleteFunc(slices.Clone(after.Exclude), func(path string) bool {
 		return strings.HasPrefix(path, anyDepth.name) && slices.Contains(before.Exclude, path)
 	})
-	inValues, _ := parseReshaping(after)
+	inValues, _ := parseReshaping(after, nil)
 	return columns.Keeping(func(f arrowcast.Field) bool {
 		if slices.Contains(after.KeyColumns, f.Path[0]) || slices.Contains(addedColumns(after), f.Path[0]) {
 			return true
@@ -149,7 +154,7 @@ func (r *reshaping) copyNamed(name string) *copiedField {
 	return nil
 }
 
-func (r *reshaping) isEmpty() bool { return len(r.excluded)+len(r.copies) == 0 }
+func (r *reshaping) isEmpty() bool { return len(r.excluded)+len(r.copies)+len(r.renamed) == 0 }
 
 func errOwnField(name string) error {
 	return fmt.Errorf("it has a field %.100q of its own, which the column of that name would hide; exclude the field or rename the column", name)

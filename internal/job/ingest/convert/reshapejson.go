@@ -115,6 +115,12 @@ func jsonAt(value []byte, path []string) []byte {
 
 // object reshapes a row that is a JSON object.
 func (r *reshaping) object(original []byte) ([]byte, error) {
+	row, err := r.withCopies(original)
+	return renameJSON(r.renamed, row, 0), err
+}
+
+// withCopies returns a JSON object without the excluded fields, and with the copied ones.
+func (r *reshaping) withCopies(original []byte) ([]byte, error) {
 	kept, _, err := r.excluded.fromJSON(original, 0)
 	if err != nil || len(r.copies) == 0 {
 		return kept, err

@@ -74,7 +74,7 @@ func (r *reshaping) fields(original arrow.ArrayData) (arrow.ArrayData, error) {
 			children = append(children, data)
 		}
 	}
-	return withChildren(kept, fields, children), nil
+	return renameFields(r.renamed, withChildren(kept, fields, children)), nil
 }
 
 // fromValues returns values without the excluded fields, or nil if they have no others.

@@ -68,7 +68,7 @@ func (c *Converter) decode(ctx context.Context, records []Record, table *arrow.S
 	}
 	if c.flexible == nil || len(all.all) > 0 {
 		c.values.decoder.Expect(events.expected(c.asWritten(c.valueColumns(table)))) // this forgets what was inferred for records that failed
-		c.values.decoder.SetDestination(c.valueDestination(c.valueColumns(table)))
+		c.values.decoder.SetDestination(c.withFormerNames(c.valueDestination(c.valueColumns(table))))
 	}
 	allowance := c.maxBytes - size
 	for _, g := range all.all {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 )
 
 // objectTest tests JSON objects without a schema before they are decoded, so that those which do not match neither add columns nor
@@ -127,7 +128,7 @@ func (t *objectTest) read(field int, text []byte) cell {
 	case text == nil:
 		return cell{valueType: t.valueType(arrow.Null)}
 	case text[0] == '{' || text[0] == '[':
-		return cell{valueType: t.valueType(nestedType)}
+		return t.readNested(field, text)
 	}
 	v := arrowtext.Value{Kind: arrowtext.JSON}
 	var isString bool
@@ -146,6 +147,17 @@ func (t *objectTest) read(field int, text []byte) cell {
 		return c
 	}
 	return cell{valueType: t.valueType(arrow.BinaryTypes.String), data: []byte(v.Text)}
+}
+
+// readNested reads an array as a date or time if the field is declared as one.
+func (t *objectTest) readNested(field int, text []byte) cell {
+	if declared := t.declared[field]; declared != nil && isTemporal(declared) {
+		v := decode.AsISOTime(arrowtext.Value{Text: string(text), Kind: arrowtext.JSON}, declared)
+		if c, ok := t.readAs(field, declared, v); ok {
+			return c
+		}
+	}
+	return cell{valueType: t.valueType(nestedType)}
 }
 
 func (t *objectTest) readAs(field int, dataType arrow.DataType, v arrowtext.Value) (cell, bool) {

@@ -31,5 +31,11 @@ func (b *Batch) DropRows(drops func(index int32) bool) (err error) {
 	}
 	b.Rows = kept.Rows
 	b.Index = kept.Index
+	if b.Rest.Records > 0 {
+		b.Rest = Rest{}
+		if kept.Rows != nil {
+			b.Rest = countRest(kept)
+		}
+	}
 	return err
 }

@@ -157,7 +157,12 @@ func (c *changelog) isForeign(source uint64) bool {
 // show passes a batch on to the history. One that came during the sweep is newer than every candidate, whatever its leader's clock says.
 func (c *changelog) show(rows arrow.RecordBatch, b tableservice.Batch, duringSweep bool) {
 	isReplayed := b.Info.Source == c.job.State.Run
-	if rows.NumRows() == 0 || (!isReplayed && !c.isForeign(b.Info.Source)) {
+	isOwn := !isReplayed && !c.isForeign(b.Info.Source)
+	var unkeyed []recordChange
+	if isOwn && !c.isCopy(b.Info.Source) {
+		unkeyed = c.history.unkeyedIn(b.Info.SourceRanges, b.Info.CommitTimestamp)
+	}
+	if rows.NumRows() == 0 || (isOwn && len(unkeyed) == 0) { // the topic has shown the changes of the ingestion
 		return
 	}
 	timeMs := b.Info.CommitTimestamp
@@ -176,6 +181,10 @@ func (c *changelog) show(rows arrow.RecordBatch, b tableservice.Batch, duringSwe
 		}
 		key = keys.Append(key[:0], row)
 		switch {
+		case isOwn:
+			for _, record := range unkeyed {
+				c.history.noteDoubt(change{key: string(key), deletes: kind == arrowbatch.Delete}, record)
+			}
 		case !isReplayed:
 			c.history.sawWrite(change{key: string(key), deletes: kind == arrowbatch.Delete}, timeMs)
 		case duringSweep || !c.job.hasWritten: // later sweeps repeat nothing of an earlier attempt

@@ -61,6 +61,10 @@ type facts struct {
 	// recordKey has the changes of records that give no primary key any more, as after a change of the format, but have the same
 	// record key. They may have been stored, so they count as changes of all its rows.
 	recordKey keyChanges
+	// doubts has the records that may have changed one of its keys, depending on the settings under which they were stored.
+	doubts []keyChanges
+	// forgottenUntilMs is a time up to which records were stored under unknown settings, or 0.
+	forgottenUntilMs int64
 }
 
 // keyChanges is the latest changes of a key that the table has, or that the ingestion has yet to read.
@@ -97,6 +101,9 @@ func decide(f facts) (why reason.Reason, stays bool) {
 		return why, true
 	}
 	switch {
+	case slices.ContainsFunc(f.doubts, f.hasNewer), f.forgottenUntilMs > 0 && f.forgottenUntilMs >= f.producedMs:
+		return reason.Newf(reason.OrderUnknown,
+			"not replayed: its key could not be compared with those of later records, which were stored under other settings"+reason.RebuildHint), true
 	case !f.inTopic:
 		return reason.Newf(reason.OrderUnknown, "not replayed: the topic no longer has it, so a newer record of its key may be gone too"), true
 	case f.unknownUntilMs > 0 && f.unknownUntilMs >= f.producedMs:
@@ -108,11 +115,7 @@ func decide(f facts) (why reason.Reason, stays bool) {
 
 // newerChange returns the reason that a newer change of any of the record's keys gives.
 func (f facts) newerChange() (why reason.Reason, found bool) {
-	isNewer := func(changes keyChanges) bool {
-		_, found := f.newerThan(changes)
-		return found
-	}
-	isNotNewer := func(changes keyChanges) bool { return !isNewer(changes) }
+	isNotNewer := func(changes keyChanges) bool { return !f.hasNewer(changes) }
 	why, replacesAll := f.newerThan(f.recordKey)
 	if !replacesAll && !slices.ContainsFunc(f.keys, isNotNewer) {
 		why, replacesAll = f.newerThan(f.keys[0])
@@ -120,10 +123,15 @@ func (f facts) newerChange() (why reason.Reason, found bool) {
 	switch {
 	case replacesAll && f.order != mergedInOrder:
 		return why, true
-	case replacesAll || slices.ContainsFunc(f.keys, isNewer) || slices.ContainsFunc(f.upsertsOfDeleted, isNewer):
+	case replacesAll || slices.ContainsFunc(f.keys, f.hasNewer) || slices.ContainsFunc(f.upsertsOfDeleted, f.hasNewer):
 		return reason.Newf(reason.OutOfOrder, "not replayed: a newer change of its key is stored, which replaces only a part of it"+reason.RebuildHint), true
 	}
 	return reason.Reason{}, false
+}
+
+func (f facts) hasNewer(changes keyChanges) bool {
+	_, found := f.newerThan(changes)
+	return found
 }
 
 // newerThan compares within a partition by offset, and otherwise by time.

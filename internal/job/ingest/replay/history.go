@@ -3,10 +3,12 @@ package replay
 import (
 	"hash/maphash"
 	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // change is one row or delete of a record.
@@ -33,6 +35,9 @@ type history struct {
 	// unstored has the records of the errors table that the table lacks. They supersede nothing.
 	unstored       positionSet
 	unknownUntilMs int64
+	// unkeyed has the other records of which no known settings give the key.
+	unkeyed          positionSet
+	forgottenUntilMs int64
 	// applied counts by key the changes that the replay's latest write has made, and that no record has been credited with.
 	applied map[string]int
 }
@@ -48,6 +53,8 @@ type keyState struct {
 	changes keyChanges
 	// upserts has those that commute, which changes leaves out. They hold back only deletes.
 	upserts keyChanges
+	// doubts and doubtfulUpserts are the same for the records that may have had the key.
+	doubts, doubtfulUpserts keyChanges
 	// isReplayed means that an earlier attempt has changed the key, perhaps with a record that it did not get to count.
 	isReplayed bool
 }
@@ -56,7 +63,7 @@ func newHistory(order order, truncation *Position, nextOffset func(int32) int64,
 	return &history{
 		order: order, truncation: truncation, nextOffset: nextOffset, nowMs: nowMs, oldestMs: math.MaxInt64,
 		candidates: map[Position]*candidate{}, byKey: map[string]*keyState{}, byRecordKey: map[string]*keyChanges{},
-		unstored: positionSet{}, applied: map[string]int{},
+		unstored: positionSet{}, unkeyed: positionSet{}, applied: map[string]int{},
 	}
 }
 
@@ -111,8 +118,8 @@ func (h *history) sawError(at Position, code reason.Code) {
 	}
 }
 
-// sawRecord takes a record of the topic. Without changes, it could not be decoded.
-func (h *history) sawRecord(record *convert.Record, changes []change) {
+// sawRecord takes a record of the topic.
+func (h *history) sawRecord(record *convert.Record, keys storedKeys) {
 	at := positionOf(record)
 	c := h.candidates[at]
 	isReplaced := c != nil && c.sum != sumOf(record)
@@ -122,11 +129,40 @@ func (h *history) sawRecord(record *convert.Record, changes []change) {
 	if h.unstored.has(at) && !isReplaced {
 		return
 	}
-	if standIn := h.byRecordKey[string(record.Key)]; len(changes) == 0 && record.Key != nil && standIn != nil {
+	if keys.isUnknown {
+		h.unkeyed.add(at)
+	}
+	if standIn := h.byRecordKey[string(record.Key)]; keys.isUnknown && record.Key != nil && standIn != nil {
 		standIn.addRecord(record)
 	}
-	h.noteStored(record, changes)
+	h.noteStored(record, keys.certain)
+	for _, c := range keys.doubtful {
+		h.noteDoubt(c, recordChange{Position: at, timeMs: record.Timestamp})
+	}
 }
+
+// unkeyedIn returns the last unkeyed record in each range of a batch that the ingestion has stored at a time.
+func (h *history) unkeyedIn(ranges []protocol.SourceRange, storedMs int64) (found []recordChange) {
+	for _, r := range ranges {
+		if at, exists := h.unkeyed.lastIn(r); exists {
+			found = append(found, recordChange{Position: at, timeMs: storedMs})
+		}
+	}
+	return found
+}
+
+// noteDoubt takes a change that a record may have made.
+func (h *history) noteDoubt(c change, record recordChange) {
+	switch state := h.byKey[c.key]; {
+	case state == nil:
+	case h.commutes(c):
+		state.doubtfulUpserts.add(record)
+	default:
+		state.doubts.add(record)
+	}
+}
+
+func (h *history) commutes(c change) bool { return h.order == deletesInOrder && !c.deletes }
 
 func (h *history) noteStored(record *convert.Record, changes []change) {
 	for _, c := range changes {
@@ -137,21 +173,25 @@ func (h *history) noteStored(record *convert.Record, changes []change) {
 }
 
 func (h *history) listFor(state *keyState, c change) *keyChanges {
-	if h.order == deletesInOrder && !c.deletes {
+	if h.commutes(c) {
 		return &state.upserts
 	}
 	return &state.changes
 }
 
 func (k *keyChanges) addRecord(record *convert.Record) {
+	k.add(recordChange{Position: positionOf(record), timeMs: record.Timestamp})
+}
+
+func (k *keyChanges) add(record recordChange) {
 	at := slices.IndexFunc(k.records, func(c recordChange) bool { return c.Partition == record.Partition })
 	if at < 0 {
-		k.records = append(k.records, recordChange{Position: positionOf(record), timeMs: record.Timestamp})
+		k.records = append(k.records, record)
 		return
 	}
 	latest := &k.records[at]
 	latest.Offset = max(latest.Offset, record.Offset)
-	latest.timeMs = max(latest.timeMs, record.Timestamp)
+	latest.timeMs = max(latest.timeMs, record.timeMs)
 }
 
 // sawWrite takes a change that another writer than the ingestion has made.
@@ -181,14 +221,16 @@ func (h *history) sawReplayed(key string, byLatestWrite bool) {
 func (h *history) decide(row *Row) (why reason.Reason, stays bool) {
 	f := facts{
 		at: positionOf(&row.Record), producedMs: h.producedMs(&row.Record), last: row.Reason, nextOffset: h.nextOffset(row.Record.Partition),
-		isRedacted: row.isRedacted, truncation: h.truncation, order: h.order, unknownUntilMs: h.unknownUntilMs,
+		isRedacted: row.isRedacted, truncation: h.truncation, order: h.order, unknownUntilMs: h.unknownUntilMs, forgottenUntilMs: h.forgottenUntilMs,
 	}
 	if c := h.candidates[f.at]; c != nil {
 		f.inTopic = c.inTopic
 		for _, change := range c.changes {
 			state := h.byKey[change.key]
 			f.keys = append(f.keys, state.changes)
+			f.doubts = append(f.doubts, state.doubts)
 			if change.deletes {
+				f.doubts = append(f.doubts, state.doubtfulUpserts)
 				f.upsertsOfDeleted = append(f.upsertsOfDeleted, state.upserts)
 			}
 		}
@@ -249,4 +291,18 @@ func (s positionSet) add(at Position) {
 
 func (s positionSet) has(at Position) bool {
 	return s[Position{Partition: at.Partition, Offset: at.Offset >> 6}]&(1<<(at.Offset&63)) != 0
+}
+
+func (s positionSet) lastIn(r protocol.SourceRange) (at Position, exists bool) {
+	for word := r.Last >> 6; word >= r.First>>6 && len(s) > 0; word-- {
+		set := s[Position{Partition: r.Partition, Offset: word}]
+		if word == r.Last>>6 {
+			set &= math.MaxUint64 >> (63 - r.Last&63)
+		}
+		if set != 0 {
+			at = Position{Partition: r.Partition, Offset: word<<6 + int64(bits.Len64(set)) - 1}
+			return at, at.Offset >= r.First
+		}
+	}
+	return Position{}, false
 }

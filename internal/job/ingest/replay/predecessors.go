@@ -15,7 +15,7 @@ import (
 
 // The changelog of a rebuilt table begins with copies of the old table's rows, which say neither who wrote a row nor which were
 // deleted. The old changelog does, but its keys may have other columns or types. So any change of another writer there counts as
-// one that could be of any key.
+// one that could be of any key, and so does one that may come from a record with an unknown key.
 
 // isCopy reports whether a source belongs to a rebuild's copies.
 func (c *changelog) isCopy(source uint64) bool {
@@ -47,7 +47,8 @@ func (c *changelog) readPredecessor(ctx context.Context, p protocol.Predecessor)
 	}
 	return c.eachBucket(ctx, table, func(ctx context.Context, _ routing.Target, bucket protocol.Bucket) error {
 		err := c.scan(ctx, table, bucket, flightrpc.Selection{Timestamp: new(c.sinceMs())}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
-			if rows.NumRows() > 0 && c.isForeign(b.Info.Source) {
+			hasUnkeyed := !c.isCopy(b.Info.Source) && len(c.history.unkeyedIn(b.Info.SourceRanges, b.Info.CommitTimestamp)) > 0
+			if rows.NumRows() > 0 && (c.isForeign(b.Info.Source) || hasUnkeyed) {
 				c.sawGap(b.Info.CommitTimestamp)
 			}
 			return true, nil

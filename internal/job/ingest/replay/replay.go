@@ -9,6 +9,9 @@
 // it came from. So a replay works in sweeps. For each, it notes the keys of the next rows of the old run, and reads the topic for
 // later records with those keys and the table's changelog for what others have written. From that history, the function decide
 // says whether a record may be stored. The buckets themselves check what is written after the changelog was read.
+//
+// A later record may have been stored under other settings, which read another key from it. So the topic is decoded with each of
+// the settings that the ingestion has had. If none gives a record's key, the changelog tells which keys its batch has changed.
 package replay
 
 import (
@@ -39,8 +42,9 @@ type Ingestion interface {
 	IsRedacted(record *convert.Record) bool
 	// ReadTopic visits each partition from a time on, or from its offset in first if that is earlier, up to its end.
 	ReadTopic(ctx context.Context, sinceMs int64, first map[int32]int64, visit func([]convert.Record) error) error
-	// KeyConverter returns a converter that can assemble records to the table's primary key alone.
-	KeyConverter(table *tablecatalog.Table) *convert.Converter
+	// KeyConverters returns converters that can assemble records to the table's primary key alone: first one with the present
+	// settings, and then one with each of the others under which the ingestion has stored records.
+	KeyConverters(table *tablecatalog.Table) []*convert.Converter
 	// Convert returns the rows of the first records, at least one, and changes the table for them.
 	Convert(ctx context.Context, records []convert.Record) (Converted, error)
 	// Reject writes failures to the new run.
@@ -78,6 +82,8 @@ type Job struct {
 	OwnSources []uint64
 	// SinceMs is when the ingestion began to fill the table. It overwrites older rows in any case.
 	SinceMs int64
+	// ForgottenUntilMs is 0, or a time until which the ingestion had settings that [Ingestion.KeyConverters] lacks.
+	ForgottenUntilMs int64
 	// Truncation is the place of the latest one, or nil.
 	Truncation *Position
 	NowMs      func() int64

@@ -140,3 +140,65 @@ func TestAConditionalWriteNeedsASourceAndAPrimaryKey(t *testing.T) {
 		})
 	}
 }
+
+func TestARecordThatWasStoredUnderOtherSettingsIsNotReplaced(t *testing.T) {
+	for name, c := range map[string]struct {
+		later    event
+		keyPaths []string
+		want     reason.Code
+	}{
+		"it gives no key now":        {event{key: 7, value: `{"old":7}`}, []string{"new", "old"}, reason.NewerRecord},
+		"it gives another key now":   {event{key: 7, value: `{"old":7,"new":8}`}, []string{"new", "old"}, reason.OrderUnknown},
+		"it has deleted no row":      {event{key: 7, value: `{"old":7}`, deletes: true}, []string{"new", "old"}, reason.NewerRecord},
+		"its settings are not known": {event{key: 7, value: `{"old":7}`}, []string{"new"}, reason.OrderUnknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, keyed, func(r *rig) {
+				r.produce(0, event{key: 9, value: `{"old":9}`})
+				replaced := r.produce(0, event{key: 7, value: `{"new":7}`, width: 1})
+				other := r.produce(0, event{key: 9, value: `{"new":9}`, width: 1})
+				r.produce(0, c.later)
+				want := r.rows()
+				want[9] = other.id
+				r.width = 1
+				r.keyPaths = c.keyPaths
+				require.EqualValues(r.t, 1, r.replay().Moved)
+				require.Equal(r.t, want, r.rows())
+				require.Equal(r.t, c.want, r.kept(r.state.Run)[replaced].Code)
+			})
+		})
+	}
+}
+
+func TestARecordFromBeforeForgottenSettingsStays(t *testing.T) {
+	withRig(t, keyed, func(r *rig) {
+		before := r.produce(0, event{key: 1, width: 1})
+		r.forgottenUntilMs = r.node.Now().UnixMilli()
+		after := r.produce(0, event{key: 2, width: 1})
+		r.width = 1
+		r.replay()
+		require.Equal(r.t, map[int64]int64{2: after.id}, r.rows())
+		require.Equal(r.t, reason.OrderUnknown, r.kept(r.state.Run)[before].Code)
+	})
+}
+
+func TestTheLastPositionInARangeIsFound(t *testing.T) {
+	set := positionSet{}
+	offsets := []int64{3, 63, 64, 130}
+	for _, offset := range offsets {
+		set.add(Position{Offset: offset})
+	}
+	for last := range int64(200) {
+		for first := range last + 1 {
+			want := int64(-1)
+			for _, offset := range offsets {
+				if first <= offset && offset <= last {
+					want = offset
+				}
+			}
+			at, exists := set.lastIn(protocol.SourceRange{First: first, Last: last})
+			require.Equal(t, want >= 0, exists)
+			require.True(t, !exists || at.Offset == want)
+		}
+	}
+}

@@ -47,7 +47,9 @@ type event struct {
 	key     int64
 	deletes bool
 	// width is the least of the rig at which the record fits.
-	width  int
+	width int
+	// value, unless empty, is that of a record without a key, in place of the usual one.
+	value  string
 	record *convert.Record
 }
 
@@ -73,6 +75,9 @@ type rig struct {
 	sweepRows int64
 	// isUntallied makes replays look as if release 0.4.0 had begun them.
 	isUntallied bool
+	// keyPaths has the path of the key under the present settings, and then under the former ones. Without any it is k.
+	keyPaths         []string
+	forgottenUntilMs int64
 	// between is called before and after the steps of a replay.
 	between func()
 }
@@ -122,6 +127,10 @@ func (r *rig) produce(partition int32, e event) *event {
 	record := convert.Record{Partition: partition, Offset: r.ends[partition], Timestamp: r.node.Now().UnixMilli(), Key: fmt.Append(nil, e.key)}
 	if !e.deletes {
 		record.Value = fmt.Appendf(nil, `{"k":%d,"id":%d}`, e.key, added.id)
+	}
+	if e.value != "" {
+		record.Key = nil
+		record.Value = []byte(e.value)
 	}
 	added.record = &record
 	r.byPosition[positionOf(&record)] = added
@@ -189,7 +198,7 @@ func (r *rig) begin() {
 
 func (r *rig) attempt(ctx context.Context) error {
 	job := Job{
-		Ingestion: r, Errors: r.errors, State: *r.state, OwnSources: r.sources, sweepRows: r.sweepRows,
+		Ingestion: r, Errors: r.errors, State: *r.state, OwnSources: r.sources, sweepRows: r.sweepRows, ForgottenUntilMs: r.forgottenUntilMs,
 		NowMs: func() int64 { return r.node.Now().UnixMilli() },
 	}
 	state, err := job.Step(ctx)
@@ -265,10 +274,19 @@ func (r *rig) ReadTopic(_ context.Context, sinceMs int64, first map[int32]int64,
 	return visit(records)
 }
 
-func (r *rig) KeyConverter(table *tablecatalog.Table) *convert.Converter {
-	c := convert.New(protocol.IngestionSpec{Format: "json", IgnoreExtra: true}, nil, 1<<20)
-	c.SetTableOptions(table.Options)
-	return c
+func (r *rig) KeyConverters(table *tablecatalog.Table) (converters []*convert.Converter) {
+	add := func(columns ...protocol.IngestionColumn) {
+		c := convert.New(protocol.IngestionSpec{Format: "json", IgnoreExtra: true, Columns: columns}, nil, 1<<20)
+		c.SetTableOptions(table.Options)
+		converters = append(converters, c)
+	}
+	for _, path := range r.keyPaths {
+		add(protocol.IngestionColumn{Name: "k", Path: path})
+	}
+	if converters == nil {
+		add()
+	}
+	return converters
 }
 
 func (r *rig) Convert(_ context.Context, records []convert.Record) (Converted, error) {

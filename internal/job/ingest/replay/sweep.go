@@ -39,14 +39,15 @@ func (s *sweep) examine(ctx context.Context) error {
 		return err
 	}
 	h := newHistory(orderOf(table), j.Truncation, j.Ingestion.NextOffset, j.NowMs())
+	h.forgottenUntilMs = j.ForgottenUntilMs
 	s.history = h
 	s.changelog = nil
 	if table == nil || !table.Keyed() {
 		return nil
 	}
 	s.changelog = &changelog{job: j, table: table, history: h, read: map[routing.Target]readPosition{}}
-	keys := keyReader{converter: j.Ingestion.KeyConverter(table), table: table}
-	err = j.nextRows(ctx, func(rows []Row) error { return keys.each(ctx, recordsOf(rows), h.addCandidate) })
+	keys := keyReader{converters: j.Ingestion.KeyConverters(table), table: table}
+	err = j.nextRows(ctx, func(rows []Row) error { return keys.eachCandidate(ctx, recordsOf(rows), h.addCandidate) })
 	if err != nil || len(h.byKey) == 0 {
 		return err
 	}
@@ -67,7 +68,7 @@ func (s *sweep) readTopic(ctx context.Context, keys keyReader) error {
 		}
 	}
 	return j.Ingestion.ReadTopic(ctx, h.oldestMs, h.firstOffsets(), func(records []convert.Record) error {
-		return keys.each(ctx, records, h.sawRecord)
+		return keys.eachStored(ctx, records, h.sawRecord)
 	})
 }
 

@@ -67,7 +67,7 @@ declare namespace API {
   interface IngestionPartition { partition: number; offset: number; end: number }
   interface Ingestion {
     topics?: string; members?: string[]; key_columns?: string[]; on_error: string; skippable?: boolean; replay?: { running: boolean; moved: number; kept: number; superseded?: number; skipped?: number };
-    name: string; topic: string; table: string; errors_table: string; format?: string; node: number; state: "running" | "paused" | "failing"; reason?: string;
+    name: string; topic: string; table: string; errors_table: string; format?: string; node: number; state: "running" | "paused" | "failing" | "ended"; reason?: string;
     lag: number; records: number; errors: number; tombstones: number; missed: number; last_error?: string; partitions: IngestionPartition[];
     where?: string; exclude?: string[]; columns?: { name: string; path: string }[]; soft_deletes?: boolean; shared_keys?: boolean; skip_unmatched?: boolean; filtered?: number; warning?: string;
     skipped?: number; unmatched?: number; unresolved?: number;

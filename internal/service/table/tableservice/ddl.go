@@ -73,6 +73,9 @@ func (s *DDL) DropTable(ctx context.Context, body protocol.Named) error {
 		return err
 	}
 	s.access.audit(ctx, "drop table", t.Name, "")
+	for _, prepare := range s.hooks.BeforeDrop.All() {
+		prepare(ctx, t)
+	}
 	return s.catalog.Drop(ctx, t)
 }
 

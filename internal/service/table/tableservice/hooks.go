@@ -26,6 +26,8 @@ type Hooks struct {
 	CheckAlteration hooks.List[AlterationCheck]
 	// BeforeColumnRemoval runs before each alteration by a client that drops or renames a column.
 	BeforeColumnRemoval hooks.List[func(context.Context, *tablecatalog.Table)]
+	// BeforeDrop runs in [DDL.DropTable], once nothing refuses that.
+	BeforeDrop hooks.List[func(context.Context, *tablecatalog.Table)]
 	// BeforePartitionDrop runs in [DDL.DropPartition].
 	BeforePartitionDrop hooks.List[PartitionDropFunc]
 	// FreeSpace runs before rows are refused for lack of disk space. It reports whether it has deleted anything.

@@ -25,7 +25,7 @@ func (r *rig) lookUp(name string) *tablecatalog.Table {
 // stage creates the table that is to replace "t".
 func (r *rig) stage() {
 	var change tablecatalog.Change
-	require.NoError(r.t, r.node.Catalog.Stage(&change, stagedName, r.lookUp("t"), dayAndN, protocol.Options{}, 1))
+	require.NoError(r.t, r.node.Catalog.Stage(&change, stagedName, r.lookUp("t"), nil, dayAndN, protocol.Options{}, 1))
 	require.NoError(r.t, r.node.Catalog.Commit(r.ctx, &change))
 }
 

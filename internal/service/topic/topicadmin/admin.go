@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/tidemark-io/tidemark/internal/base/hooks"
 	"github.com/tidemark-io/tidemark/internal/base/parallel"
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -27,6 +28,9 @@ type Options struct {
 
 // Admin changes topics and settings. It is safe for concurrent use.
 type Admin struct {
+	// BeforeDeletion runs before topics are deleted, and cannot refuse that.
+	BeforeDeletion hooks.List[func(context.Context, []meta.TopicID)]
+
 	config     Options
 	env        *service.Env
 	meta       *meta.Log
@@ -73,6 +77,13 @@ func (a *Admin) CreateTopics(ctx context.Context, topics []backend.CreateTopic) 
 
 // DeleteTopics carries each deletion through, even if ctx ends first.
 func (a *Admin) DeleteTopics(ctx context.Context, topics []backend.TopicID) []error {
+	ids := make([]meta.TopicID, len(topics))
+	for i, id := range topics {
+		ids[i] = id
+	}
+	for _, prepare := range a.BeforeDeletion.All() {
+		prepare(ctx, ids)
+	}
 	return a.change(ctx, len(topics), func(i int) error { return a.deleteTopic(topics[i]) })
 }
 

@@ -12,11 +12,8 @@ import { watchRebuild } from "./rebuild.js";
 /** @param {API.Ingestion} i */
 const state = (i) => (i.reason && i.state !== "running" ? badge("error", i.state) : stateBadge(i.state));
 
-/** The server's counts do not include what replays have moved from the errors table into the table. @param {API.Ingestion} i */
-const storedRecords = (i) => i.records + (i.replay?.moved ?? 0);
-
-/** @param {API.Ingestion} i */
-const remainingErrors = (i) => Math.max(i.errors - (i.replay?.moved ?? 0) - (i.replay?.skipped ?? 0), (i.unresolved ?? 0) - i.missed, 0);
+/** Those from before a new start count only as unresolved. @param {API.Ingestion} i */
+const remainingErrors = (i) => Math.max(i.errors, (i.unresolved ?? 0) - i.missed);
 
 function formatSelect() {
   return select([["", "Detect"], ["json", "JSON"], ["avro", "Avro"], ["protobuf", "Protobuf"], ["json-schema", "JSON Schema"], ["debezium", "Debezium"], ["otlp", "OpenTelemetry"], ["raw", "Raw bytes"]]);
@@ -142,7 +139,7 @@ function ingestionList() {
     { title: "Topic", value: (i) => i.topics ?? i.topic, cell: (i) => end(i, "topic") },
     { title: "Table", value: (i) => i.table, cell: (i) => end(i, "table") },
     numeric("Lag", (i) => i.lag),
-    numeric("Records", storedRecords),
+    numeric("Records", (i) => i.records),
     numeric("Errors", remainingErrors),
   ]);
 }
@@ -176,19 +173,19 @@ export async function ingestion(view) {
   ]);
   const details = h("div", "stack", list.element);
   const first = await view.watch("GET ingestion", (i) => {
-    const errors = remainingErrors(i), isMended = i.errors > 0 && errors === 0;
+    const errors = remainingErrors(i);
     const changes = [
       pauseButton("ingestion", name, i.state), Boolean(i.skippable) && callButton("Skip the record", "POST ingestion/resume", name, { skip: true }),
       actionButton("Settings", () => alterIngestion(name)), errors > 0 && callButton("Replay errors", "POST ingestion/replay", name),
     ];
     offer(actions, ...(i.may.change ? changes : []),
       i.may.delete && deleteButton("ingestion", name, "Its position in the topic is lost. The topic and the table stay."));
-    const lastError = !isMended && i.last_error && notice("warning", `Last error: ${i.last_error}`);
+    const lastError = i.last_error && notice("warning", `Last error: ${i.last_error}`);
     fill(summary, i.reason && notice(i.state === "running" ? "warning" : "error", i.reason), i.warning && notice("warning", i.warning), lastError, facts({
       State: state(i), Topic: end(i, "topic"), Table: end(i, "table"), Format: i.format || "detected", Node: offset(i.node),
       "Rows to store": i.where ?? false, "Excluded fields": i.exclude?.join(", ") ?? false, "Soft deletes": Boolean(i.soft_deletes) && "yes",
       "Columns from nested fields": i.columns?.map((c) => `${c.name}=${c.path}`).join(", ") ?? false, "Shared keys": Boolean(i.shared_keys) && "yes",
-      Lag: count(i.lag), Records: count(storedRecords(i)), Filtered: Boolean(i.where || i.filtered) && count(i.filtered ?? 0),
+      Lag: count(i.lag), Records: count(i.records), Filtered: Boolean(i.where || i.filtered) && count(i.filtered ?? 0),
       Errors: errors > 0 && !i.topics ? h("a", { href: href("table", { name: i.errors_table }) }, count(errors)) : count(errors),
       Replay: i.replay ? (i.replay.running ? "running" : `${count(i.replay.moved)} moved, ${count(i.replay.kept)} kept`) : false,
       "With values in _rest": Boolean(i.rest) && count(i.rest ?? 0),

@@ -1,0 +1,58 @@
+package integration
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/node/nodetest"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+func TestIngest_AnIngestionThatHadCaughtUpEndsWithItsTopic(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 2)
+		r.create(narrow(t, protocol.Options{}))
+		r.produce(1, `{"n":1}`, `{"n":1000}`)
+		r.caughtUp()
+		r.must(r.admin.DeleteTopic(r.ctx, "t"))
+		r.must(r.tables.Count(r.ctx, "rows", ""))
+		r.widen("n int64")
+		require.EqualValues(t, 1, r.replay().Moved)
+		r.CutPower(nodetest.Cut{Keep: 1})
+		r.start()
+		r.stopped(protocol.IngestionEnded, "")
+		require.Empty(t, r.warnings())
+		require.Len(t, r.read("rows"), 2)
+	})
+}
+
+func TestIngest_AnIngestionThatWasBehindFailsWithoutItsTopic(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(protocol.IngestionSpec{})
+		r.produce(0, `{"n":1}`)
+		r.caughtUp()
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		r.produce(0, `{"n":2}`)
+		r.must(r.admin.DeleteTopic(r.ctx, "t"))
+		r.resume(protocol.ResumeIngestion{})
+		r.stopped(protocol.IngestionFailing, "was deleted")
+		_, err := r.tables.Count(r.ctx, "rows", "")
+		require.ErrorContains(t, err, "out of date")
+	})
+}
+
+func TestIngest_AnIngestionOfAChangelogEndsWithItsTable(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		topic := expiringChangelogs.create(r, "source")
+		r.must(r.tables.CreateIngestion(r.ctx, protocol.CreateIngestion{Name: "i", Topic: topic, Table: "rows"}))
+		expiringChangelogs.append(r, "source", 1, "")
+		require.EqualValues(t, 1, r.caughtUp().Records)
+		require.NoError(t, r.tables.DropTable(r.ctx, "source"))
+		r.stopped(protocol.IngestionEnded, "")
+		r.must(r.tables.Count(r.ctx, "rows", ""))
+	})
+}
