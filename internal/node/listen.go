@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/network"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/trafficapi"
+	"github.com/tidemark-io/tidemark/internal/job/jobs"
 	"github.com/tidemark-io/tidemark/internal/listener/broker"
 	"github.com/tidemark-io/tidemark/internal/listener/broker/schemacheck"
 	"github.com/tidemark-io/tidemark/internal/listener/broker/smallbatch"
@@ -76,6 +77,7 @@ func (n *listenerStage) openBroker(context.Context) error {
 		Transactions:   n.txns,
 		CheckSchemas:   schemacheck.New(n.schemas),
 		Policy:         clusterPolicy{n.security.Policy(), n.metaStage},
+		OwnedJobs:      jobs.OwnedBy(n.meta, n.ingestions, n.views),
 		IsSuperUser:    n.security.IsSuperUser,
 		EnforcesACLs:   n.security.EnforcesACLs(),
 		Shares:         n.openShares(),

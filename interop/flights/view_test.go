@@ -181,7 +181,7 @@ func TestARebuildOfAViewKeepsAChangeThatIsMadeAtTheSameTime(t *testing.T) {
 	}
 }
 
-func TestAViewWhoseCreatorWasDeletedSaysHowToTakeItOver(t *testing.T) {
+func TestTheCreatorOfAViewIsDeletedOnlyAfterATakeover(t *testing.T) {
 	const password = "alice-secret"
 	s, err := server.StartSecuredTidemark(t.Context(), binary, t.TempDir(), sqlPython("venv")...)
 	require.NoError(t, err)

@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
@@ -75,9 +77,10 @@ func fetchUsers(ctx context.Context, flags *kclient.Flags) ([]userlist.User, err
 
 func newUserDelete(client *kclient.Flags) *cobra.Command {
 	c := &cobra.Command{
-		Use:     "delete NAME...",
-		Short:   "Delete users and end their sessions",
-		Long:    "Delete users and end their sessions. Their ACLs and quotas stay, and apply to a later user of the same name.",
+		Use:   "delete NAME...",
+		Short: "Delete users and end their sessions",
+		Long: "Delete users and end their sessions. Their ACLs and quotas stay, and apply to a later user of the same name.\n" +
+			"A user who owns ingestions or views is not deleted. First delete those, or take them over.",
 		Example: "  tidemark user delete alice",
 		Args:    cli.AtLeastOne("NAME"),
 	}
@@ -103,8 +106,20 @@ func deleteUser(ctx context.Context, admin *kadm.Client, name string, credential
 	if len(credentials) == 0 {
 		return noSuchUser(name)
 	}
+	var all []kadm.DeleteSCRAM
 	for _, credential := range credentials {
-		if err := alter(ctx, admin, name, []kadm.DeleteSCRAM{{User: name, Mechanism: credential.Mechanism}}, nil); err != nil {
+		all = append(all, kadm.DeleteSCRAM{User: name, Mechanism: credential.Mechanism})
+	}
+	// At once, so that a refusal leaves each. Apache Kafka takes only one of a user in each request.
+	results, err := admin.AlterUserSCRAMs(ctx, all, nil)
+	if err = cmp.Or(err, results[name].Err); err == nil {
+		return nil
+	}
+	if !errors.Is(err, kerr.DuplicateResource) {
+		return kclient.ExplainWith("user", name, err, results[name].ErrMessage)
+	}
+	for one := range slices.Chunk(all, 1) {
+		if err := alter(ctx, admin, name, one, nil); err != nil {
 			return err
 		}
 	}

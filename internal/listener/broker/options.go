@@ -68,6 +68,9 @@ type Options struct {
 	// Policy stores users, ACLs and quotas. If it is nil, there are none.
 	Policy backend.Policy
 
+	// OwnedJobs names the jobs that would stop if a user were deleted. It may be nil.
+	OwnedJobs func(ctx context.Context, principal string) ([]string, error)
+
 	// IsSuperUser reports whether a principal is exempt from ACLs, for lists of users. It may be nil.
 	IsSuperUser func(principal string) bool
 

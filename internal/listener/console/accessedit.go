@@ -34,7 +34,7 @@ func (r *request) credentials() ([]kadm.CredInfo, error) {
 	return users[r.name].CredInfos, err
 }
 
-// alterCredential changes one credential. Kafka's request takes only one of a user.
+// alterCredential changes credentials of the named user.
 func (r *request) alterCredential(remove []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
 	results, err := r.admin.AlterUserSCRAMs(r.ctx, remove, set)
 	return explained(cmp.Or(err, results[r.name].Err), results[r.name].ErrMessage)
@@ -100,10 +100,12 @@ func (r *request) deleteUser() (any, error) {
 		return nil, err
 	}
 	r.audit("delete user", "")
+	var all []kadm.DeleteSCRAM // at once, so that a refusal leaves each
 	for _, credential := range existing {
-		if err := r.alterCredential([]kadm.DeleteSCRAM{{User: r.name, Mechanism: credential.Mechanism}}, nil); err != nil {
-			return nil, err
-		}
+		all = append(all, kadm.DeleteSCRAM{User: r.name, Mechanism: credential.Mechanism})
+	}
+	if err := r.alterCredential(all, nil); err != nil {
+		return nil, err
 	}
 	return object{"name": r.name}, nil
 }
