@@ -63,6 +63,7 @@ func (n *storageStage) openTables(context.Context) error {
 		KVOpenFiles: c.MaxOpenFiles / 8, // by default, half of the descriptors that logs' caches and connections leave
 	}
 	options.Announce = announce
+	options.MayExpire = n.clock.MayExpire
 	options.ViewRetention = view.NewChangelogRetentions(n.meta, n.tables).Of
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.KVDir = filepath.Join(c.DataDir, datadir.KVDir)

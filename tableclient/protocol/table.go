@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -57,7 +58,8 @@ type Options struct {
 	// PartitionBy names the columns whose values pick a row's partition. For a timestamp, write hour(COLUMN), day(COLUMN) or
 	// month(COLUMN).
 	PartitionBy []string `json:"partition_by,omitempty"`
-	// RetentionMs and RetentionBytes bound the age and the size of each bucket's log. Zero or less is no bound.
+	// RetentionMs and RetentionBytes bound the age and the size of each bucket's log. Zero or less is no bound. With a
+	// primary key, that log is the changelog, and only RowTTLMs removes current rows.
 	RetentionMs    int64 `json:"retention_ms,omitempty"`
 	RetentionBytes int64 `json:"retention_bytes,omitempty"`
 	// Compression is "none", "lz4" or "zstd". If empty, a batch is stored with the codec that it was sent with, and a
@@ -98,6 +100,20 @@ type Options struct {
 	DeleteRetentionMs int64 `json:"delete_retention_ms,omitempty"`
 	// Aggregates maps column names to "sum", "min" or "max".
 	Aggregates map[string]string `json:"aggregates,omitempty"`
+
+	// RowTTLMs, unless 0, is the age at which the server deletes a row of a primary-key table. It is at least a second. The age counts
+	// from the row's last write, or from its time in RowTTLColumn, a timestamp or date. A row with null there stays.
+	RowTTLMs     int64  `json:"row_ttl_ms,omitempty"`
+	RowTTLColumn string `json:"row_ttl_column,omitempty"`
+}
+
+// EffectiveRetentionMs is RetentionMs, or its default for a table whose rows expire. The changelog repeats the values of those rows, so
+// it then keeps changes for RowTTLMs, but at least for an hour, which leaves its consumers time to restart.
+func (o Options) EffectiveRetentionMs() int64 {
+	if o.RetentionMs > 0 || o.RowTTLMs <= 0 {
+		return o.RetentionMs
+	}
+	return max(o.RowTTLMs, time.Hour.Milliseconds())
 }
 
 // Schema is an Arrow schema. In JSON it is the base64 of its IPC message.
@@ -228,6 +244,10 @@ type Alteration struct {
 	BytePlanes     *bool   `json:"byte_planes,omitempty"`
 	AddColumns     *bool   `json:"add_columns,omitempty"`
 
+	// A RowTTLMs of 0 keeps rows for ever, and an empty RowTTLColumn makes them age from their last write.
+	RowTTLMs     *int64  `json:"row_ttl_ms,omitempty"`
+	RowTTLColumn *string `json:"row_ttl_column,omitempty"`
+
 	Lake            *bool  `json:"lake,omitempty"`
 	LakeFreshnessMs *int64 `json:"lake_freshness_ms,omitempty"`
 	LogRetentionMs  *int64 `json:"log_retention_ms,omitempty"`
@@ -245,5 +265,8 @@ type Alteration struct {
 func (a Alteration) ChangesOptions() bool {
 	return a.RetentionMs != nil || a.RetentionBytes != nil || a.Compression != nil || a.BytePlanes != nil || a.AddColumns != nil ||
 		a.Lake != nil || a.LakeFreshnessMs != nil || a.LogRetentionMs != nil || a.LakeHistoryMs != nil || a.LakeStaleReads != nil ||
-		a.LakePortableTypes != nil || a.SortBy != nil || a.BloomFilter != nil
+		a.LakePortableTypes != nil || a.SortBy != nil || a.BloomFilter != nil || a.ChangesRowTTL()
 }
+
+// ChangesRowTTL reports whether the alteration sets RowTTLMs or RowTTLColumn.
+func (a Alteration) ChangesRowTTL() bool { return a.RowTTLMs != nil || a.RowTTLColumn != nil }

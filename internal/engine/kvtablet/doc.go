@@ -16,6 +16,8 @@
 //     changelog can replace a file that turns out to be damaged.
 //   - A snapshot's files are uploaded before its manifest is stored, and the former files are deleted after that. If storing the
 //     manifest fails, either one may be in force, so no file is deleted.
+//   - An expiry deletes a row only if it has expired at the moment of the delete, which no other write shares.
+//   - No applied row is older than the bound of its range in the time index. So an expiry finds every row that has expired.
 //
 // # Locks
 //

@@ -114,10 +114,12 @@ func (r *rowStore) collectOutdated(it *iterator, pass *rewrite) (changed []entry
 			pass.kept.Count++
 			pass.kept.ExpireMs = max(pass.kept.ExpireMs, deletedAt(value)+r.o.Table.DeleteRetentionMs)
 		case outdated[schemaIDOf(value)]:
-			value, err := rows.upgrade(rows.values.plain(value))
+			plain := rows.values.plain(value)
+			value, err := rows.upgrade(plain)
 			if err != nil {
 				return nil, err
 			}
+			value = append(value, afterColumns(plain, rows.versions)...)
 			changed = append(changed, entry{key: rows.copy(it.Key()), value: rows.copy(value)})
 		}
 		ok = it.Next()

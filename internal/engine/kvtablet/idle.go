@@ -14,8 +14,8 @@ type countAt struct {
 // IsCheapToReplay reports whether the changes since the last snapshot are too few to be worth another.
 func (t *Tablet) IsCheapToReplay() bool { return t.ReplayBytes() <= cheapReplayBytes }
 
-// PrepareIdle stores what readers need while the tablet is closed: the number of rows, and a snapshot unless the changes since the last
-// one are few. A backfill of many small buckets then writes no object for each.
+// PrepareIdle stores what readers need while the tablet is closed: the number of rows, when they expire, and a snapshot unless the
+// changes since the last one are few. A backfill of many small buckets then writes no object for each.
 func (t *Tablet) PrepareIdle(ctx context.Context) error {
 	scan, err := t.Scan()
 	if err != nil {
@@ -30,6 +30,9 @@ func (t *Tablet) PrepareIdle(ctx context.Context) error {
 		return t.Snapshot(ctx)
 	}
 	return t.snapshots.save(ctx, func(ctx context.Context) error {
+		if err := t.saveTimes(ctx); err != nil {
+			return err
+		}
 		return t.snapshots.addLaterCount(ctx, countAt{Offset: scan.Offset, Rows: rows})
 	})
 }

@@ -35,6 +35,8 @@ type manifest struct {
 	TombstonesExpireMs int64 `json:"tombstones_expire_ms,omitempty"`
 	// Counted is the number of rows at a later offset, at which the tablet was closed without a snapshot.
 	Counted countAt `json:"counted,omitzero"`
+	// Times is set if the table had a row TTL.
+	Times *savedTimes `json:"times,omitempty"`
 }
 
 // rows returns nil if the number of rows at Offset is unknown.

@@ -54,11 +54,83 @@ func TestEveryOrderOfASnapshotAndTheNextLeadersDownload(t *testing.T) {
 	})
 }
 
+// A leader that was replaced still finds the rows expired, and stores what it knows of their times.
+func TestEveryOrderOfAnExpiryAndTheNextLeadersWrites(t *testing.T) {
+	orders.Explore(t, orders.DefaultBound(), func(w *orders.World) {
+		b := &keyedBucket{world: w, log: tablettest.New(w.T, version.Schema), objects: mem.NewBucket(time.Now), ttl: byLastWrite}
+		b.log.Options.Changelog = true
+		first, second, last := &leader{bucket: b, name: "A"}, &leader{bucket: b, name: "B"}, &leader{bucket: b, name: "D"}
+		w.Prepare("A writes rows, which expire", func(ctx context.Context) {
+			first.takeOver(ctx)
+			first.write(ctx)
+			first.replaceSnapshot(ctx)
+			first.write(ctx)
+			b.expireAll()
+		})
+		w.Step("A", "stores a snapshot, and deletes the rows", func(ctx context.Context) {
+			first.snapshot(ctx)
+			first.expire(ctx)
+		})
+		w.Step("B", "takes over, and writes", func(ctx context.Context) {
+			second.takeOver(ctx)
+			second.write(ctx)
+		})
+		w.Step("A", "deletes the rows, and becomes idle", func(ctx context.Context) {
+			first.expire(ctx)
+			first.note("PrepareIdle", first.tablet.PrepareIdle(ctx))
+		})
+		w.Step("B", "deletes the rows, and replaces the snapshot's files", func(ctx context.Context) {
+			second.expire(ctx)
+			second.replaceSnapshot(ctx)
+		})
+		w.Settle()
+		w.Prepare("D takes over, and lets all rows expire", func(ctx context.Context) {
+			last.takeOver(ctx)
+			last.expire(ctx)
+			last.check()
+			if last.err == nil {
+				last.checkExpiry(ctx)
+			}
+		})
+	})
+}
+
+// expireAll moves the clock beyond the TTL of all rows.
+func (b *keyedBucket) expireAll() {
+	b.log.Clock.Add(2 * b.ttl.Age.Milliseconds())
+	b.acknowledged = nil
+}
+
+func (l *leader) expire(ctx context.Context) {
+	if l.tablet != nil {
+		_, err := l.tablet.Expire(ctx, Expiry{Source: expirySource})
+		l.note("Expire", err)
+	}
+}
+
+// checkExpiry requires that only B's rows are left, and that they expire in turn.
+func (l *leader) checkExpiry(ctx context.Context) {
+	b, r := l.bucket, &rig{Tablet: l.tablet, t: l.bucket.world.T}
+	rows := r.current()
+	if strings.Contains(rows, `"A"`) || (b.acknowledged != nil && !strings.HasPrefix(rows, "[0,")) {
+		b.world.Failf("the rows of A have expired, and those of B have not, but the rows are %s", rows)
+	}
+	b.expireAll()
+	if rows != "" && !MayHaveExpiredRows(b.log.Options.Store, "manifest", l.tablet.Applied(), b.ttl, b.log.Options.Now()) {
+		b.world.Failf("the manifest hides that %s have expired", rows)
+	}
+	l.expire(ctx)
+	if rows := r.current(); rows != "" {
+		b.world.Failf("%s do not expire", rows)
+	}
+}
+
 // keyedBucket is what the leaders of a scene share.
 type keyedBucket struct {
 	world   *orders.World
 	log     *tablettest.Fixture
 	objects *mem.Bucket
+	ttl     RowTTL
 
 	mu           sync.Mutex
 	writes       int
@@ -95,6 +167,7 @@ func (l *leader) takeOver(ctx context.Context) {
 		Versions: func() []arrowcast.Version { return []arrowcast.Version{version} },
 		Objects:  b.world.Store(l.name, b.objects.Open()), Prefix: "kv/",
 		Store: orderedManifests{Store: b.log.Options.Store, leader: l}, ManifestKey: "manifest",
+		Now: b.log.Options.Now, RowTTL: func() RowTTL { return b.ttl },
 	})
 	if l.note("Open", err) {
 		l.tablet = opened

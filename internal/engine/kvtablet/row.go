@@ -11,7 +11,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 )
 
-// A plain value is a little-endian schema id and then the cells of that version's columns. A stored one may be packed.
+// A plain value is a little-endian schema id and then the cells of that version's columns. A stored one may be packed,
+// and may have one more cell with the time of its write, which only an expiry reads.
 const schemaIDSize = 2
 
 // MaxResultBytes bounds the rows that one lookup returns, or one write replaces.

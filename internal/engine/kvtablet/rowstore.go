@@ -40,6 +40,10 @@ type rowStore struct {
 	emptyReads atomic.Int64 // of keys that Pebble lacked, since the filter was built
 
 	sweepFrom []byte // the next key to check for an expired tombstone; only the applier uses it
+
+	times timeIndex // covers all rows that are applied
+	// undatedMs is a time, in ms since 1970, after which no row was written that is stored without its write time.
+	undatedMs atomic.Int64
 }
 
 // startAt says that the database has the rows of a snapshot. It comes before any other use.
@@ -50,6 +54,7 @@ func (r *rowStore) startAt(m manifest) {
 	if m.Purged < m.Offset {
 		r.unpurged = m.Purged
 	}
+	r.startTimes(m)
 }
 
 // closeScans is for a tablet that has stopped, once nothing else uses the rows.
@@ -119,7 +124,7 @@ func (r *rowStore) appliedPoint() savePoint {
 // manifestAt returns a manifest without files, and the replayCost that it saves. It needs r.applying, and no snapshot
 // may be stored until the result is.
 func (r *rowStore) manifestAt(p savePoint) (m manifest, saved int64) {
-	m = manifest{Offset: p.offset, Purged: min(r.unpurged, p.offset), Rows: p.count.rows()}
+	m = manifest{Offset: p.offset, Purged: min(r.unpurged, p.offset), Rows: p.count.rows(), Times: r.timesToSave()}
 	return m, r.unsaved.Load() - (r.appliedCost - p.cost)
 }
 
@@ -133,11 +138,14 @@ func (r *rowStore) apply(u *update) error {
 	} else {
 		entries = append(entries, u.entries...) // last, so that they override
 	}
+	ttl := r.o.RowTTL()
+	entries, times := r.dateRows(ttl, entries, u.commitMs)
 	p := packers.Get().(*packer)
 	entries = p.pack(entries)
 	hashes := hashKeys(entries)
 	r.applying.Lock()
 	r.addToBuffer(entries, hashes)
+	r.times.note(ttl, entries, times)
 	r.applied, r.unpurged, r.count = u.end, min(r.unpurged, u.replacing), r.count.after(u)
 	r.appliedCost += u.replayCost
 	r.unsaved.Add(u.replayCost)

@@ -41,7 +41,10 @@ func (t *Tablet) snapshotPast(ctx context.Context, offset int64) error {
 		if t.snapshots.manifest.Offset < min(offset, applied.offset) {
 			return t.snapshot(ctx)
 		}
-		return t.snapshots.addCount(ctx, applied)
+		if err := t.snapshots.addCount(ctx, applied); err != nil {
+			return err
+		}
+		return t.saveTimes(ctx)
 	})
 }
 

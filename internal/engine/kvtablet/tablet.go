@@ -21,8 +21,12 @@ type Options struct {
 	// Log is the changelog. Only this tablet may append to it or trim it.
 	Log   *logtablet.Tablet
 	Table protocol.Options
-	// Now dates and expires the tombstones of versioned deletes. It defaults to the system clock.
+	// Now dates and expires rows, and the tombstones of versioned deletes. It defaults to the system clock.
 	Now func() time.Time
+	// RowTTL returns the table's current TTL, and must not block. By default there is none.
+	RowTTL func() RowTTL
+	// MayExpire reports whether Now can be trusted to remove rows, and must not block. The default is always.
+	MayExpire func() bool
 	// Versions returns the table's current schema versions, indexed by id.
 	Versions func() []arrowcast.Version
 	// Objects holds the snapshot's files under Prefix, and Store its manifest under ManifestKey.
@@ -41,13 +45,13 @@ type Options struct {
 // Tablet is an open KV tablet. It is safe for concurrent use.
 //
 // It is made of parts, each of which uses only those that are listed before it. Its own methods are the steps that span several parts.
-// The locks are taken in this order:
+// The locks are taken in this order, after expirer.running (one expiry at a time):
 //
 //  1. changelog.writing (one write at a time) or snapshotStore.saving (one snapshot or purge at a time), never both;
 //  2. lifetime.using, shared, which keeps Pebble open; only Close takes it exclusively;
 //  3. database.addingFiles;
 //  4. one of rowStore.applying (the buffers, the count and their offset change together), the prewrite buffer's, or the log's;
-//  5. a buffer's sorting, a shard of the row cache, a pending file's, or the block cache's reservation.
+//  5. a buffer's sorting, a shard of the row cache, a pending file's, the time index's, or the block cache's reservation.
 type Tablet struct {
 	o *Options
 
@@ -57,6 +61,7 @@ type Tablet struct {
 	rows      *rowStore
 	changelog *changelog
 	snapshots *snapshotStore
+	expirer   *expirer
 
 	handingOver atomic.Bool // see FinalSnapshot
 }
@@ -69,9 +74,10 @@ func newTablet(o *Options) *Tablet {
 	rows := &rowStore{o: o, life: life, local: local, db: db, active: newBuffer(), scans: map[*Scan]int64{}, cached: e.rows.newView()}
 	rows.loanReduced = make(chan struct{}, 1)
 	e.register(rows, o.Tablets)
+	changes := &changelog{o: o, life: life, rows: rows, prewrite: prewrite{wake: make(chan struct{}, 1)}}
 	return &Tablet{
-		o: o, life: life, local: local, db: db, rows: rows,
-		changelog: &changelog{o: o, life: life, rows: rows, prewrite: prewrite{wake: make(chan struct{}, 1)}},
+		o: o, life: life, local: local, db: db, rows: rows, changelog: changes,
+		expirer:   &expirer{o: o, life: life, local: local, rows: rows, changelog: changes},
 		snapshots: &snapshotStore{o: o, life: life, local: local, db: db, uploaded: map[string]file{}},
 	}
 }
@@ -82,6 +88,12 @@ func newTablet(o *Options) *Tablet {
 func Open(ctx context.Context, o Options) (*Tablet, error) {
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.RowTTL == nil {
+		o.RowTTL = func() RowTTL { return RowTTL{} }
+	}
+	if o.MayExpire == nil {
+		o.MayExpire = func() bool { return true }
 	}
 	t := newTablet(&o)
 	detach := context.AfterFunc(ctx, func() { t.life.stop(ctx.Err()) }) // a replay may be waiting for the download

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -35,6 +36,8 @@ type Write struct {
 	Admit func() error
 	// Verbatim makes upserts replace the stored rows and tombstones, whatever the merge rule.
 	Verbatim bool
+
+	onlyExpired bool // see changelog.ignoreUnexpired
 }
 
 // OnlyMissing returns a range that makes a verbatim write keep the stored rows, if its source has it. The range moves no position.
@@ -147,9 +150,22 @@ func (c *changelog) write(ctx context.Context, w Write, entries []entry, entryOf
 	return pending, err
 }
 
+// readCurrent fills in the values of the entries, and returns the write that is to be merged with them.
+func (c *changelog) readCurrent(w Write, entries []entry, entryOf []int32, limit int) (Write, error) {
+	stored := c.prewrite.resolve(entries) // first, since a key that has left the buffer has been applied
+	if !w.onlyExpired {
+		_, _, err := c.rows.readStored(entries, stored, limit)
+		return w, err
+	}
+	if _, _, err := c.rows.readStored(entries, slices.Clone(stored), limit); err != nil { // which reuses the slice
+		return w, err
+	}
+	return c.ignoreUnexpired(w, entries, entryOf, stored)
+}
+
 func (c *changelog) writeWithin(ctx context.Context, w Write, entries []entry, entryOf []int32, limit int) (*logtablet.Pending, error) {
-	// The prewrite buffer comes first: a key that has left it has been applied.
-	if _, _, err := c.rows.readStored(entries, c.prewrite.resolve(entries), limit); err != nil {
+	w, err := c.readCurrent(w, entries, entryOf, limit)
+	if err != nil {
 		return nil, err
 	}
 	m, err := newMerger(c.o.Table, c.o.Versions(), w, limit)
@@ -218,6 +234,7 @@ func (c *changelog) writeWithin(ctx context.Context, w Write, entries []entry, e
 		return nil, err
 	}
 	u.end, u.replacing = pending.Batches[0].Last+1, firstReplacing(pending.Batches[0].First, m.changes)
+	u.commitMs = pending.Batches[0].Timestamp
 	c.prewrite.push(u)
 	return pending, nil
 }

@@ -86,6 +86,9 @@ func (al *aligner) alignTable(ctx context.Context, t *table, next *shape) (*tabl
 	if len(stored.Options.PartitionBy) > 0 || (stored.Keyed() && stored.Options.Merge != protocol.MergeLast) {
 		return nil, invalid("a capture needs a table without partitions and without a merge rule; rebuild, rename or drop it")
 	}
+	if stored.Options.RowTTLMs > 0 {
+		return nil, invalid("a captured table has every row of its source; remove its row TTL with 'tidemark table alter %s --row-ttl 0'", t.Name)
+	}
 	if stored.ID == t.TableID {
 		t.Former = nil
 	}

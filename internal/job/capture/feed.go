@@ -56,7 +56,7 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) []tableservice.
 	var columns tableservice.FedColumns
 	columns.TextTypes = state.live().Shape.textTypes()
 	columns.Hidden = state.live().Shape.addedKeyColumns()
-	return []tableservice.Feed{{Problems: problemsNow, Lag: lag, Columns: columns}}
+	return []tableservice.Feed{{Problems: problemsNow, Lag: lag, Columns: columns, IsCapture: true}}
 }
 
 // addedKeyColumns names the columns that the capture adds to tell rows apart. The source's * does not have them.

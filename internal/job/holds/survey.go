@@ -131,7 +131,7 @@ func (s *survey) addObjectTopics(state *meta.State) {
 func (s *survey) addTables(state *meta.State) {
 	for stored := range state.Tables() {
 		t, err := s.logs.Tables.AsOf(state, stored.ID)
-		if err == nil && (t.Options.RetentionMs > 0 || t.Options.LogRetentionMs > 0) {
+		if err == nil && (t.Options.EffectiveRetentionMs() > 0 || t.Options.LogRetentionMs > 0) {
 			s.addTable(stored)
 		}
 	}

@@ -172,6 +172,9 @@ func (ck *checker) checkOptions(d *definition) error {
 	if t != nil {
 		return nil
 	}
+	if err := ck.o.Catalog.CheckLevel(d.Options); err != nil {
+		return err
+	}
 	schema, options, err := convert.BestTable(d.IngestionSpec)
 	if err == nil {
 		_, err = tablecatalog.ResolveOptions(options, schema)

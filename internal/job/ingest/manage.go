@@ -10,9 +10,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/jobs"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -109,6 +111,9 @@ func (s *Service) newDefinition(ctx context.Context, body protocol.CreateIngesti
 	d.normalize()
 	if err := d.checkGiven(); err != nil {
 		return nil, err
+	}
+	if _, options, err := convert.BestTable(d.IngestionSpec); err == nil { // which has a key if Debezium's events will bring one
+		tableservice.WarnOfRetention(ctx, d.Table, options)
 	}
 	return d, s.o.CatchUp(ctx)
 }

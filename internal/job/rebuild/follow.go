@@ -120,6 +120,7 @@ func (a *attempt) followOptions(ctx context.Context) error {
 		RetentionMs: &want.RetentionMs, RetentionBytes: &want.RetentionBytes, Compression: &want.Compression, AddColumns: &want.AddColumns,
 		Lake: &want.Lake, LakeFreshnessMs: &want.LakeFreshnessMs, LogRetentionMs: &want.LogRetentionMs, LakeHistoryMs: &want.LakeHistoryMs,
 		LakeStaleReads: &want.LakeStaleReads, LakePortableTypes: &want.LakePortableTypes, BytePlanes: &want.BytePlanes,
+		RowTTLMs: &want.RowTTLMs, RowTTLColumn: &want.RowTTLColumn,
 		SortBy: append([]string{}, want.SortBy...), BloomFilter: append([]string{}, want.BloomFilter...), // nil would keep the old ones
 	})
 	if err == nil && !sameOptions(want, a.staged.Options) {

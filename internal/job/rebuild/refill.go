@@ -220,7 +220,7 @@ func (r *refiller) checkWriters(ctx context.Context, ends map[bucket]int64, own 
 }
 
 func (r *refiller) checkTable(ctx context.Context, t *tablecatalog.Table, starts, ends map[bucket]int64, own []uint64) error {
-	own = slices.Clone(own)
+	own = append(slices.Clone(own), tablecatalog.ExpirySource(t.ID))
 	for _, p := range r.attempt.old.Lifecycle.Predecessors {
 		own = append(own, p.Source, p.RetractionSource)
 	}

@@ -51,6 +51,9 @@ func newPlan(shape protocol.Reshape, old *arrow.Schema, options protocol.Options
 	}
 	p.options = reshapeOptions(options, old, shape)
 	for _, name := range shape.Drop {
+		if name == options.RowTTLColumn {
+			return nil, invalid("rows expire by column %q; to drop it, first change the row TTL with 'table alter'", name)
+		}
 		if use := p.useInLayout(name, old); use != "" && indexOf(fields, name) < 0 {
 			return nil, invalid("column %q is part of the %s; to drop it, give the table another %[2]s too", name, use)
 		}
@@ -162,6 +165,7 @@ func reshapeOptions(old protocol.Options, schema *arrow.Schema, shape protocol.R
 	o.PrimaryKey = renames.Names(old.PrimaryKey)
 	o.BucketKey = renames.Names(old.BucketKey)
 	o.VersionColumn = renames.Name(old.VersionColumn)
+	o.RowTTLColumn = renames.Name(old.RowTTLColumn)
 	if !tablecatalog.IsUnsorted(old.SortBy) {
 		o.SortBy = keptColumns(old.SortBy, shape)
 	}
@@ -248,7 +252,11 @@ func (p *plan) notes(old protocol.Options, refill *Refill) (notes []string) {
 		}
 	}
 	if len(old.PrimaryKey) == 0 && len(p.options.PrimaryKey) > 0 && (old.RetentionMs > 0 || old.RetentionBytes > 0) {
-		notes = append(notes, "With a primary key, the retention shortens only the changelog: rows no longer expire.")
+		notes = append(notes, "With a primary key, the retention shortens only the changelog: rows no longer expire, unless you set --row-ttl.")
+	}
+	if old.RowTTLMs > 0 && refill != nil {
+		notes = append(notes, "Rows that have expired come back if the topic has them, and expire again within minutes of the swap. "+
+			"Their records count for the merge rule if their key was written again.")
 	}
 	if p.keepRule != nil && len(p.options.Aggregates) > 0 {
 		notes = append(notes, "Of rows with the same new key, one stays as it is. The values of the others are not added to its aggregates.")

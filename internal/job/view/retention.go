@@ -51,7 +51,7 @@ func (cr *ChangelogRetentions) shortestOfSources(id meta.TableID, visited map[me
 		if reader.mayKeepExpired && !source.Keyed() {
 			continue
 		}
-		own := logtablet.Retention{Age: time.Duration(source.Options.RetentionMs) * time.Millisecond, Bytes: source.Options.RetentionBytes}
+		own := logtablet.Retention{Age: time.Duration(source.Options.EffectiveRetentionMs()) * time.Millisecond, Bytes: source.Options.RetentionBytes}
 		for _, other := range []logtablet.Retention{own, cr.shortestOfSources(source.ID, visited)} {
 			r.Age = lowerBound(r.Age, other.Age)
 			r.Bytes = lowerBound(r.Bytes, other.Bytes)

@@ -97,7 +97,7 @@ func tableActions(s *tableservice.Service) map[string]Action {
 		flightrpc.ActionCreateTable:     NewAction("Create a table: {name, schema, options}", s.DDL.CreateTable),
 		flightrpc.ActionListTables:      NewAction("List tables: {database}", s.Catalog.ListTables),
 		flightrpc.ActionDescribeTable:   NewAction("Get a table's options, schemas and buckets: {name, max_buckets}", describeTable(s)),
-		flightrpc.ActionAlterTable:      NewAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, compression, byte_planes, add_columns, lake, lake_freshness_ms, log_retention_ms, lake_history_ms, lake_stale_reads, lake_portable_types, sort_by, bloom_filter}", s.DDL.AlterForClient),
+		flightrpc.ActionAlterTable:      NewAction("Change a table: {name, add, drop, rename, widen, buckets, retention_ms, retention_bytes, row_ttl_ms, row_ttl_column, compression, byte_planes, add_columns, lake, lake_freshness_ms, log_retention_ms, lake_history_ms, lake_stale_reads, lake_portable_types, sort_by, bloom_filter}", s.DDL.AlterForClient),
 		flightrpc.ActionAddColumns:      NewAction("Add the columns that a write needs, if the table allows it: {name, schema}", s.DDL.AddColumns),
 		flightrpc.ActionDropTable:       NewAction("Drop a table: {name}", withoutResult(s.DDL.DropTable)),
 		flightrpc.ActionCheckRemoval:    NewAction("Make the checks of drop_table, drop_partition or purge_table: {name, action}", s.DDL.CheckRemoval),

@@ -32,6 +32,9 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 	if err := checkLakeColumnsStay(options, a); err != nil {
 		return nil, err
 	}
+	if options, err = c.alterRowTTL(options, a); err != nil {
+		return nil, err
+	}
 	options.Buckets = cmp.Or(a.Buckets, options.Buckets)
 	options.RetentionMs = *cmp.Or(a.RetentionMs, &options.RetentionMs)
 	options.RetentionBytes = *cmp.Or(a.RetentionBytes, &options.RetentionBytes)
@@ -65,7 +68,7 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 		}
 	}
 	if a.ChangesOptions() {
-		if err := c.storeOptions(ctx, t, options); err != nil {
+		if err := c.storeOptions(ctx, t, next.ID, options); err != nil {
 			return nil, err
 		}
 	}
@@ -82,10 +85,10 @@ func (c *Catalog) AlteredSchema(t *Table, a protocol.Alteration) (*arrow.Schema,
 	return next.Schema, err
 }
 
-func (c *Catalog) storeOptions(ctx context.Context, t *Table, options protocol.Options) error {
+func (c *Catalog) storeOptions(ctx context.Context, t *Table, schemaID int16, options protocol.Options) error {
 	lifecycle := t.Lifecycle
 	lifecycle.LakeAdded = options.Lake && (lifecycle.LakeAdded || !t.Options.Lake)
-	text := encodeOptions(options, lifecycle)
+	text := encodeOptionsAt(schemaID, options, lifecycle)
 	result, err := c.log.Do(ctx, meta.CasKv{Key: optionsKey(t.ID), Expected: t.optionsVersion, Value: text})
 	if err == nil && !result.Swapped {
 		err = fmt.Errorf("%w: table %q was altered concurrently", meta.ConfigConflict, t.Name)

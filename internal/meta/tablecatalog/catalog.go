@@ -215,6 +215,9 @@ func (c *Catalog) planCreate(name string, schema *arrow.Schema, options protocol
 	if err != nil {
 		return command, nil, err
 	}
+	if err := c.CheckLevel(options); err != nil {
+		return command, nil, err
+	}
 	fields, ids := schema.Fields(), make([]int32, schema.NumFields())
 	for i, f := range fields {
 		ids[i], fields[i].Nullable = int32(i), f.Nullable && !slices.Contains(options.PrimaryKey, f.Name)

@@ -174,7 +174,7 @@ func (c *Change) Set(t *Table, name string, lifecycle Lifecycle) {
 	if name != t.Name {
 		c.Command.Rename = append(c.Command.Rename, meta.TableName{ID: t.ID, Name: name})
 	}
-	c.Command.Put = append(c.Command.Put, meta.PutKv{Key: optionsKey(t.ID), Value: encodeOptions(t.Options, lifecycle)})
+	c.Command.Put = append(c.Command.Put, meta.PutKv{Key: optionsKey(t.ID), Value: encodeOptionsAt(t.Newest().ID, t.Options, lifecycle)})
 }
 
 // SetPhase changes only the phase of a table.

@@ -27,15 +27,27 @@ type storedOptions struct {
 	Version int `json:"v"`
 	protocol.Options
 	Lifecycle Lifecycle `json:"lifecycle,omitzero"`
+	// RowTTLSchema is the version of the schema in which RowTTLColumn has its name. So a rename needs no second change.
+	RowTTLSchema int16 `json:"row_ttl_schema,omitempty"`
 }
 
 func optionsKey(id meta.TableID) string {
 	return optionsPrefix + strconv.FormatUint(uint64(id), 10)
 }
 
+// encodeOptions is for a new table.
 func encodeOptions(o protocol.Options, lifecycle Lifecycle) []byte {
-	o.Buckets = 0                                                                                     // the metadata log counts them
-	text, _ := json.Marshal(storedOptions{Version: optionsVersion, Options: o, Lifecycle: lifecycle}) // plain structs
+	return encodeOptionsAt(0, o, lifecycle)
+}
+
+// encodeOptionsAt takes options that name the columns of a version of the schema.
+func encodeOptionsAt(schemaID int16, o protocol.Options, lifecycle Lifecycle) []byte {
+	stored := storedOptions{Version: optionsVersion, Options: o, Lifecycle: lifecycle}
+	stored.Buckets = 0 // the metadata log counts them
+	if o.RowTTLColumn != "" {
+		stored.RowTTLSchema = schemaID
+	}
+	text, _ := json.Marshal(stored) // plain structs
 	return text
 }
 
@@ -70,10 +82,11 @@ func resolveOptions(o protocol.Options, schema *arrow.Schema) (protocol.Options,
 	}
 	o.RetentionMs = min(max(o.RetentionMs, 0), math.MaxInt64/int64(time.Millisecond))
 	o.RetentionBytes = max(o.RetentionBytes, 0)
+	o.RowTTLMs = min(o.RowTTLMs, maxDurationMs)
 	o, err := resolveLake(o)
 	err = cmp.Or(err, checkColumns(schema, "the primary key", rowcodec.IsKeyType, o.PrimaryKey...),
 		checkColumns(schema, "the bucket key", rowcodec.IsKeyType, o.BucketKey...),
-		checkPartitioning(schema, o.PartitionBy), checkLakeColumns(o, schema))
+		checkPartitioning(schema, o.PartitionBy), checkLakeColumns(o, schema), checkRowTTL(o, schema))
 	switch {
 	case err != nil:
 		return o, err

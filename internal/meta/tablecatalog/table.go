@@ -167,11 +167,13 @@ func (t *Table) decode(options []byte) error {
 	if options == nil {
 		options = t.Table.Options
 	}
+	var rowTTLSchema int16
 	if !IsTopic(t.Name) {
 		stored, err := decodeOptions(options)
 		if err != nil {
 			return err
 		}
+		rowTTLSchema = stored.RowTTLSchema
 		t.Options = stored.Options
 		t.Lifecycle = stored.Lifecycle
 	}
@@ -195,6 +197,7 @@ func (t *Table) decode(options []byte) error {
 		}
 		t.Versions = append(t.Versions, version)
 	}
+	t.followRowTTLColumn(rowTTLSchema)
 	return nil
 }
 

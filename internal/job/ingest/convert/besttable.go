@@ -41,12 +41,15 @@ func BestTable(spec protocol.IngestionSpec) (*arrow.Schema, protocol.Options, er
 			return nil, o, fmt.Errorf("cannot partition by %.100q: use a column, hour(COLUMN), day(COLUMN) or month(COLUMN)", text)
 		}
 	}
+	if o.RowTTLColumn != "" {
+		expect(o.RowTTLColumn, arrow.FixedWidthTypes.Timestamp_us)
+	}
 	uses := usesOf(o, schema)
 	for _, name := range slices.Concat(uses.Keys, uses.Ordered, o.SortBy, o.BloomFilter) {
 		expect(name, arrow.PrimitiveTypes.Int64)
 	}
 	// Debezium's events bring their own key.
-	mayBeDetected := spec.Format == "" && len(spec.KeyColumns) == 0 && (o.Merge != "" || o.VersionColumn != "")
+	mayBeDetected := spec.Format == "" && len(spec.KeyColumns) == 0 && (o.Merge != "" || o.VersionColumn != "" || o.RowTTLMs != 0)
 	if len(o.PrimaryKey) == 0 && (c.debezium() || mayBeDetected) {
 		const key = "\x00key"
 		fields = append(fields, arrow.Field{Name: key, Type: arrow.PrimitiveTypes.Int64})

@@ -159,6 +159,9 @@ func usesOf(o protocol.Options, schema *arrow.Schema) decode.Uses {
 	if o.VersionColumn != "" {
 		uses.Ordered = append(uses.Ordered, o.VersionColumn)
 	}
+	if o.RowTTLColumn != "" {
+		uses.Ordered = append(uses.Ordered, o.RowTTLColumn)
+	}
 	for _, text := range o.PartitionBy {
 		if field := routing.ParsePartitionField(text, schema); field.Period != "" {
 			uses.Ordered = append(uses.Ordered, field.Column)

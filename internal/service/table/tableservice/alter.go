@@ -75,7 +75,10 @@ func (s *DDL) alterTable(ctx context.Context, body flightrpc.AlterTable, isForCl
 		return nil, err
 	}
 	warning.AddAll(ctx, textnumbers.InVersions([]arrowcast.Version{t.Newest(), altered.Newest()}))
-	if gainsLake || altered.Newest().ID != t.Newest().ID {
+	if isForClient {
+		s.explainExpiry(ctx, t, altered, body.Alteration)
+	}
+	if gainsLake || body.ChangesRowTTL() || altered.Newest().ID != t.Newest().ID {
 		s.nodes.announce(ctx, altered)
 	}
 	return s.listing.describe(body.Name)
@@ -85,6 +88,9 @@ func (s *DDL) alterTable(ctx context.Context, body flightrpc.AlterTable, isForCl
 type AlterationCheck func(context.Context, *tablecatalog.Table, protocol.Alteration) error
 
 func (s *DDL) checkAlteration(ctx context.Context, t *tablecatalog.Table, a protocol.Alteration) error {
+	if err := s.checkRowTTL(t, a); err != nil {
+		return err
+	}
 	for _, check := range s.hooks.CheckAlteration.All() {
 		if err := check(ctx, t, a); err != nil {
 			return err

@@ -60,6 +60,7 @@ func (s *DDL) CreateTable(ctx context.Context, body protocol.CreateTable) (*prot
 		return nil, err
 	}
 	warning.AddAll(ctx, textnumbers.InMergeRule(body.Options, body.Schema.Schema))
+	WarnOfRetention(ctx, body.Name, body.Options)
 	return s.listing.describe(body.Name)
 }
 

@@ -31,6 +31,8 @@ type Feed struct {
 	Lag func(context.Context) jobapi.Lag
 	// Columns is set by views and captures.
 	Columns FedColumns
+	// IsCapture means that the table has exactly the rows of one in another database.
+	IsCapture bool
 	// HasNoJob marks a feed that only warns of what the table's rows say, such as those of a copy of an ingested table.
 	HasNoJob bool
 }

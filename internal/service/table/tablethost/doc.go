@@ -2,8 +2,8 @@
 // log and, with a primary key, its current rows.
 //
 // A node may lead far more buckets than fit in memory. So the host opens one when a caller asks for it, and closes it when it is idle
-// or moves. Meanwhile it takes snapshots, applies retention, and opens the bucket again after a failure. It destroys the buckets that
-// are dropped. Each bucket in use has a slot, whose one goroutine alone opens and closes its tablets.
+// or moves. Meanwhile it takes snapshots, applies retention and the row TTL, and opens the bucket again after a failure. It destroys
+// the buckets that are dropped. Each bucket in use has a slot, whose one goroutine alone opens and closes its tablets.
 //
 // # Invariants
 //

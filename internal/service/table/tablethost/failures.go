@@ -21,6 +21,7 @@ var (
 	shrinkRows      = maintenanceStep{failing.Compaction, "overwritten rows"}
 	eraseRows       = maintenanceStep{failing.Compaction, "deleted rows"}
 	applyRetention  = maintenanceStep{failing.Retention, "log"}
+	expireRows      = maintenanceStep{failing.Retention, "current rows"}
 )
 
 func (s maintenanceStep) taskOf(id meta.BucketID) failing.Task {
@@ -37,7 +38,7 @@ func (rn *runner) track(ctx context.Context, id meta.BucketID, step maintenanceS
 
 // forgetFailures is for a bucket that has moved or was dropped.
 func (o *Options) forgetFailures(id meta.BucketID) {
-	for _, step := range []maintenanceStep{snapshotWriters, snapshotRows, shrinkRows, eraseRows, applyRetention} {
+	for _, step := range []maintenanceStep{snapshotWriters, snapshotRows, shrinkRows, eraseRows, applyRetention, expireRows} {
 		o.Failures.Report(step.taskOf(id), 0, nil)
 	}
 }

@@ -52,6 +52,8 @@ type Options struct {
 	Lake Lake
 	// Hold returns what retention by age has to keep of a bucket's log. It may be nil.
 	Hold func(meta.BucketID) kafkalog.Hold
+	// MayExpire reports whether rows of primary-key tables may be deleted for their age. Nil is always.
+	MayExpire func() bool
 	// ViewRetention returns the retention of a view's changelog, for a primary-key table that has none of its own. It may be nil.
 	ViewRetention func(meta.TableID) logtablet.Retention
 	// RenewCatalog makes the object store's catalog forget what the metadata no longer has. It may be nil.
@@ -107,7 +109,7 @@ func New(options Options) *Host {
 	}
 	h.runner = &runner{
 		o: o, life: life, stored: h.stored, retainer: h.retainer, slots: h.slots, opener: h.opener,
-		snapshots: make(chan struct{}, concurrentSnapshots),
+		snapshots: make(chan struct{}, concurrentSnapshots), expiries: make(chan struct{}, concurrentExpiries),
 	}
 	h.readers = &readerTable{
 		o: o, life: life, stored: h.stored, slots: h.slots, opener: h.opener,
@@ -115,7 +117,7 @@ func New(options Options) *Host {
 	}
 	h.reconciler = &reconciler{
 		o: o, retainer: h.retainer, slots: h.slots, readers: h.readers,
-		wakeSweep: make(chan struct{}, 1), retentions: map[meta.TableID]logtablet.Retention{}, unswept: map[meta.TableID]bool{},
+		wakeSweep: make(chan struct{}, 1), policies: map[meta.TableID]policy{}, unswept: map[meta.TableID]bool{},
 	}
 	h.sweeper = &sweeper{
 		o: o, stored: h.stored, retainer: h.retainer, slots: h.slots, reconciler: h.reconciler,

@@ -80,6 +80,10 @@ func (rn *runner) stopIfIdle(ctx context.Context, s *slot, b *Bucket, r logtable
 			rn.slots.endVisit(s)
 		}
 	}
+	if rn.expiresSoon(s, b, limit) {
+		rn.slots.endVisit(s)
+		return limit
+	}
 	if left := rn.slots.untilIdle(s, limit); left > 0 {
 		return left
 	}

@@ -19,6 +19,7 @@ type upkeep struct {
 	snapshotted, retained, purged time.Time
 	retention                     logtablet.Retention
 	logEnd                        int64 // at snapshotted
+	expiry                        expiryState
 }
 
 func (o *Options) purgeInterval() time.Duration {
@@ -57,13 +58,16 @@ func (rn *runner) maintain(ctx context.Context, s *slot, b *Bucket) error {
 			rn.o.Log.Warn("snapshot or retention of a bucket failed; retrying", "bucket", s.id, "error", err)
 			failures++
 		}
-		untilIdle := rn.stopIfIdle(ctx, s, b, u.retention)
+		untilNext := rn.stopIfIdle(ctx, s, b, u.retention)
+		if u.expiry.ttl.IsSet() {
+			untilNext = min(untilNext, time.Until(u.expiry.due))
+		}
 		hurried = false
 		if failures > 0 || !rn.slots.isUrgent(s) {
 			wait(pauses.Delay(failures), nil, nil) // every append pokes
 		}
 		if !hurried {
-			wait(min(u.retention.Interval(), rn.o.purgeInterval(), untilIdle), s.wake, compacted)
+			wait(min(u.retention.Interval(), rn.o.purgeInterval(), untilNext), s.wake, compacted)
 		}
 	}
 	return b.Err()
@@ -80,6 +84,9 @@ func (rn *runner) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket,
 	if due || b.Log.ReplayBytes() >= logtablet.SnapshotBytes {
 		_, err = b.Log.SnapshotPast(ctx, b.Log.LogEnd())
 		err = rn.track(ctx, id, snapshotWriters, err)
+	}
+	if b.KV != nil {
+		err = errors.Join(err, rn.expireRows(ctx, id, b.KV, &u.expiry))
 	}
 	if b.KV != nil && due {
 		end := b.Log.LogEnd()

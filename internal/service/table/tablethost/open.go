@@ -106,6 +106,7 @@ func (op *opener) kvOptions(
 	return kvtablet.Options{
 		Name: fmt.Sprint(streamID), Log: log, Table: table.Options, Versions: versions,
 		Prefix: snapshotPrefix(op.o.Meta.ClusterID(), streamID), Store: tablecatalog.Snapshots{Log: op.o.Meta}, ManifestKey: manifestKey(id),
+		RowTTL: func() kvtablet.RowTTL { return op.o.rowTTL(id.Table) }, MayExpire: op.o.MayExpire,
 	}
 }
 

@@ -4,11 +4,24 @@ import (
 	"context"
 	"maps"
 	"sync"
+	"time"
 
+	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
+
+// policy is what removes the rows of a table.
+type policy struct {
+	retention logtablet.Retention
+	rowTTL    kvtablet.RowTTL
+}
+
+// interval returns the time between two sweeps.
+func (p policy) interval() time.Duration {
+	return min(p.retention.Interval(), expiryInterval(p.rowTTL))
+}
 
 // reconciler passes the changes of the metadata on to the slots and the readers, and keeps those of tables for the sweeper.
 type reconciler struct {
@@ -20,9 +33,9 @@ type reconciler struct {
 	wakeSweep chan struct{}
 
 	mu         sync.Mutex
-	reconciled *meta.State                          // nil before the first call of Reconcile
-	retentions map[meta.TableID]logtablet.Retention // of all tables in reconciled
-	unswept    map[meta.TableID]bool                // the tables whose sweeps are to start again, or to end
+	reconciled *meta.State             // nil before the first call of Reconcile
+	policies   map[meta.TableID]policy // of all tables in reconciled
+	unswept    map[meta.TableID]bool   // the tables whose sweeps are to start again, or to end
 }
 
 // Reconcile starts opening and closing tablets so that they match the newest metadata. It does not wait for them, and looks only at
@@ -63,24 +76,24 @@ func (rc *reconciler) takeUnswept() map[meta.TableID]*tableSweep {
 	for id := range rc.unswept {
 		next[id] = nil
 		if rc.reconciled.OpensOnDemand(id) {
-			next[id] = &tableSweep{retention: rc.retentions[id]}
+			next[id] = &tableSweep{policy: rc.policies[id]}
 		}
 	}
 	rc.unswept = map[meta.TableID]bool{}
 	return next
 }
 
-// followTable makes a new retention take effect. The caller holds rc.mu.
+// followTable makes a new retention or row TTL take effect. The caller holds rc.mu.
 func (rc *reconciler) followTable(view *meta.State, id meta.TableID) {
 	t, exists := view.TableByID(id)
 	if !exists {
-		delete(rc.retentions, id)
+		delete(rc.policies, id)
 		rc.unswept[id] = true
 		return
 	}
-	before, known := rc.retentions[id]
-	rc.retentions[id] = rc.retainer.retention(id)
-	if !known || before != rc.retentions[id] {
+	before, known := rc.policies[id]
+	rc.policies[id] = policy{retention: rc.retainer.retention(id), rowTTL: rc.o.rowTTL(id)}
+	if !known || before != rc.policies[id] {
 		rc.reviewTable(t)
 	}
 }

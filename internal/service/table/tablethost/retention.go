@@ -19,7 +19,7 @@ func (rt *retainer) retention(id meta.TableID) logtablet.Retention {
 		return logtablet.Retention{} // opening the bucket reports it
 	}
 	r := logtablet.Retention{
-		Age: time.Duration(t.Options.RetentionMs) * time.Millisecond, Bytes: t.Options.RetentionBytes,
+		Age: time.Duration(t.Options.EffectiveRetentionMs()) * time.Millisecond, Bytes: t.Options.RetentionBytes,
 		CopyAge: time.Duration(t.Options.LogRetentionMs) * time.Millisecond,
 	}
 	if !t.Keyed() {

@@ -19,7 +19,7 @@ type runner struct {
 	slots    *slotTable
 	opener   *opener
 
-	snapshots chan struct{} // a semaphore
+	snapshots, expiries chan struct{} // semaphores
 }
 
 func (rn *runner) run(ctx context.Context, s *slot) {

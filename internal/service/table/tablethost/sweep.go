@@ -33,9 +33,9 @@ type idleBucket struct {
 
 // tableSweep is the state of a table between two sweeps.
 type tableSweep struct {
-	retention logtablet.Retention
-	timer     timerheap.Timer
-	emptied   map[meta.DropEmptyPartition]bool
+	policy
+	timer   timerheap.Timer
+	emptied map[meta.DropEmptyPartition]bool
 }
 
 // sweeper maintains the buckets that are closed. It has no lock, since one goroutine owns its tables and timers.
@@ -92,11 +92,11 @@ func (sw *sweeper) followTables(ctx context.Context) {
 		}
 		t.timer.Fire = func(int64) {
 			err := sw.sweepTable(ctx, id, t)
-			sw.o.Failures.Report(task, t.retention.Interval(), err)
+			sw.o.Failures.Report(task, t.interval(), err)
 			if err != nil && ctx.Err() == nil {
 				sw.o.Log.Warn("retention of idle buckets failed; retrying", "table", id, "error", err)
 			}
-			sw.timers.Set(&t.timer, sw.now()+int64(t.retention.Interval()))
+			sw.timers.Set(&t.timer, sw.now()+int64(t.interval()))
 		}
 		sw.tables[id] = t
 		sw.timers.Set(&t.timer, sw.now())
@@ -116,7 +116,7 @@ func (sw *sweeper) sweepTable(ctx context.Context, id meta.TableID, t *tableSwee
 	for p := range table.Partitions() {
 		for n, b := range p.Buckets() {
 			bucket := meta.BucketID{Table: id, Partition: p.ID, Bucket: n}
-			if ctx.Err() == nil && sw.o.leader(b) == sw.o.NodeID && sw.needsVisit(ctx, bucket, t.retention) {
+			if ctx.Err() == nil && sw.o.leader(b) == sw.o.NodeID && sw.needsVisit(ctx, bucket, t.policy) {
 				sw.visits.Go(func() error {
 					sw.slots.visit(ctx, bucket)
 					return nil
@@ -131,15 +131,15 @@ func (sw *sweeper) sweepTable(ctx context.Context, id meta.TableID, t *tableSwee
 	return sw.removeEmptied(ctx, id, t)
 }
 
-// needsVisit reports whether a closed bucket has rows to trim or erase, or was not closed cleanly.
-func (sw *sweeper) needsVisit(ctx context.Context, id meta.BucketID, r logtablet.Retention) bool {
-	view := sw.o.Meta.View()
+// needsVisit reports whether a closed bucket has rows to expire, trim or erase, or was not closed cleanly.
+func (sw *sweeper) needsVisit(ctx context.Context, id meta.BucketID, p policy) bool {
+	view, r := sw.o.Meta.View(), p.retention
 	b, _ := view.Bucket(id)
 	s, _ := view.Stream(b.Stream)
 	if sw.stored.staysClosed(view, id) {
 		return false
 	}
-	if sw.stored.opensForErasure(id, r) {
+	if sw.stored.opensForErasure(id, r) || (!s.Opened && sw.stored.opensForExpiry(id, s.End, p.rowTTL)) {
 		return true
 	}
 	if !s.Opened && s.Start == s.End {

@@ -44,6 +44,8 @@ type Node struct {
 	Hold func(meta.BucketID) kafkalog.Hold
 	// MemoryLimit, in bytes, does too.
 	MemoryLimit int64
+	// IsExpiryPaused keeps the rows of primary-key tables from expiring.
+	IsExpiryPaused atomic.Bool
 
 	t       *testing.T
 	member  *meta.Member
@@ -100,7 +102,8 @@ func (n *Node) Epoch() int64 { return n.member.Epoch() }
 func (n *Node) startHost() {
 	host := tablethost.New(tablethost.Options{
 		NodeID: NodeID, NodeEpoch: n.member.Epoch, Meta: n.Meta, Catalog: n.Catalog, Streams: n.streams, Standalone: true, Hold: n.Hold,
-		Lake: n.Lake, KVDir: n.KVDir, Memory: memplan.New(n.MemoryLimit), Now: n.Now, Log: slog.New(slog.NewTextHandler(n.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+		MayExpire: func() bool { return !n.IsExpiryPaused.Load() },
+		Lake:      n.Lake, KVDir: n.KVDir, Memory: memplan.New(n.MemoryLimit), Now: n.Now, Log: slog.New(slog.NewTextHandler(n.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
