@@ -34,9 +34,13 @@ def model(kind: str, query: str) -> str:
 
 def table_ids(project: Any, *names: str) -> list[int]:
     """A table or materialized view gets another id when it is built anew."""
+    return [table["id"] for table in describe_tables(project, *names)]
+
+
+def describe_tables(project: Any, *names: str) -> list[Any]:
     with flight.connect(f"grpc://{os.environ['TIDEMARK_FLIGHT']}") as client:
         actions = (("describe_table", json.dumps({"name": f"{project.test_schema}.{name}"}).encode()) for name in names)
-        return [json.loads(result.body.to_pybytes())["id"] for action in actions for result in client.do_action(action)]
+        return [json.loads(result.body.to_pybytes()) for action in actions for result in client.do_action(action)]
 
 
 @contextmanager

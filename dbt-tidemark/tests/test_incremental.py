@@ -9,7 +9,7 @@ from dbt.tests.adapter.incremental.test_incremental_microbatch import BaseMicrob
 from dbt.tests.adapter.incremental.test_incremental_on_schema_change import BaseIncrementalOnSchemaChange
 from dbt.tests.adapter.incremental.test_incremental_unique_id import BaseIncrementalUniqueKey
 from dbt.tests.util import run_dbt, run_dbt_and_capture, write_file
-from test_deployments import table_ids
+from test_deployments import describe_tables, table_ids
 
 
 class TestUniqueKey(BaseIncrementalUniqueKey):
@@ -73,6 +73,27 @@ class Model:
 
     def id(self) -> int:
         return table_ids(self._project, self._name)[0]
+
+
+class TestRowTTL:
+    def test_each_run_gives_the_table_the_row_ttl_of_the_config(self, project: Any) -> None:
+        sessions = Model(project, "sessions")
+        query = "select 1 as id, now() as seen"
+
+        def ttl() -> tuple[int | None, str | None]:
+            options = describe_tables(project, "sessions")[0]["options"]
+            return options.get("row_ttl_ms"), options.get("row_ttl_column")
+
+        sessions.run("unique_key='id', row_ttl='2 days', row_ttl_column='seen'", query)
+        assert ttl() == (172_800_000, "seen")
+        sessions.run("unique_key='id', row_ttl='1h'", query + " where false")
+        assert ttl() == (3_600_000, None)
+        assert "such as '7 days'" in sessions.run("unique_key='id', row_ttl=30", query, "--full-refresh", passes=False)
+        assert "cannot be its primary key" in sessions.run("unique_key='id', row_ttl='1h'", f"{query} union all {query}", "--full-refresh", passes=False)
+        assert "needs a `unique_key`" in sessions.run("row_ttl='1h'", query, passes=False)
+        assert ttl() == (3_600_000, None)
+        sessions.run("unique_key='id', row_ttl=0", query)
+        assert ttl() == (None, None)
 
 
 class TestLaterRuns:

@@ -134,10 +134,12 @@ class WriteTest(ServerTest):
         self.assertEqual(self.db.table(self.name + "plain").count_rows(), 4)
 
     def test_options_create_a_table_and_must_match_an_existing_one(self) -> None:
-        options: dict[str, Any] = {"primary_key": "id", "buckets": 3, "retention": dt.timedelta(days=1)}
+        options: dict[str, Any] = {"primary_key": "id", "buckets": 3, "retention": dt.timedelta(days=1), "row_ttl": dt.timedelta(hours=1)}
         self.db.write(self.name, {"id": [1]}, **options)
         self.db.write(self.name, {"id": [1]}, **options)
         self.assertEqual(self.db.table(self.name).options["retention_ms"], 86_400_000)
+        self.assertEqual(self.db.table(self.name).options["row_ttl_ms"], 3_600_000)
+        self.assertNotIn("row_ttl_ms", self.db.alter_table(self.name, row_ttl=dt.timedelta(0)).options)
         with self.assertRaisesRegex(tidemark.InvalidError, "exists with buckets=3, not 4"):
             self.db.write(self.name, {"id": [2]}, buckets=4)
         with self.assertRaisesRegex(tidemark.InvalidError, "primary_keys"):

@@ -124,6 +124,17 @@ func TestJSONLinesAsPatchesKeepOmittedKeys(t *testing.T) {
 	s.fails("write log --create --patch", `{"id":1}`, ExitUsage, "primary key")
 }
 
+func TestDescribeShowsTheRowTTLAndWhatARetentionMeansBesideIt(t *testing.T) {
+	s := newTableShell(t)
+	s.run("write t --create --primary-key id --row-ttl 2d --row-ttl-column seen", "id,seen\n1,2999-01-01\n")
+	require.Regexp(t, `row-ttl +48h\nrow-ttl-column +seen\nretention +48h \(of the changelog`, s.run("table describe t", ""))
+	s.fails("table alter t --row-ttl 30ms", "", ExitFailed, "at least 1s")
+	s.fails("table rebuild t --drop seen", "", ExitFailed, `rows expire by column "seen"`)
+	s.run("table rebuild t --rename seen=last", "")
+	require.Regexp(t, `row-ttl-column +last`, s.run("table describe t", ""))
+	require.Regexp(t, `merge +last\nretention +1h \(only of the changelog; rows expire by row-ttl`, s.run("table alter t --row-ttl 0 --retention 1h", ""))
+}
+
 func TestVersionedDeletesOutlastLateRows(t *testing.T) {
 	s := newTableShell(t)
 	const definition = " --primary-key p,id --partition-by p --version-column n --versioned-deletes"

@@ -44,6 +44,8 @@ and partitions, see 'tidemark table rebuild'.
 	flags.Int32Var(&change.Buckets, "buckets", 0, "raise the number of buckets to `N`, if the table has no bucket key")
 	addColumns := flags.Bool("add-columns", false, addColumnsDoc+"; --add-columns=false ends that")
 	addStorageFlags(flags, &age, &bytes, &compression)
+	var rowTTL rowTTLFlags
+	rowTTL.add(flags)
 	bytePlanes := flags.Bool("byte-planes", false, bytePlanesDoc+"; --byte-planes=false ends that")
 	var lake lakeFlags
 	lake.add(flags, "; --lake=false ends that")
@@ -72,6 +74,7 @@ and partitions, see 'tidemark table rebuild'.
 		if flags.Changed("add-columns") {
 			change.AddColumns = addColumns
 		}
+		rowTTL.alter(flags, &change)
 		lake.alter(flags, &change)
 		if reflect.ValueOf(change).IsZero() {
 			return cli.Usagef(c, "nothing to change; give --add, --drop, --rename, --widen or a setting")

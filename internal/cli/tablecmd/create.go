@@ -36,6 +36,7 @@ type Definition struct {
 	options         protocol.Options
 	retention       time.Duration
 	deleteRetention time.Duration
+	rowTTL          rowTTLFlags
 	lake            lakeFlags
 }
 
@@ -56,6 +57,7 @@ func AddDefinition(c *cobra.Command, schemaDoc string) *Definition {
 	flags.Lookup("aggregate").DefValue = ""
 	flags.BoolVar(&o.AddColumns, "add-columns", false, addColumnsDoc)
 	addStorageFlags(flags, &d.retention, &o.RetentionBytes, &o.Compression)
+	d.rowTTL.add(flags)
 	flags.BoolVar(&o.BytePlanes, "byte-planes", false, bytePlanesDoc)
 	d.lake.add(flags, "")
 	for flag, value := range map[string]string{
@@ -69,8 +71,8 @@ func AddDefinition(c *cobra.Command, schemaDoc string) *Definition {
 }
 
 func addStorageFlags(flags *pflag.FlagSet, age *time.Duration, bytes *int64, compression *string) {
-	cli.DurationVar(flags, age, "retention", 0, "delete a log's rows that are older; with a primary key, only the changelog's; 0 keeps them")
-	cli.SizeVar(flags, bytes, "retention-bytes", 0, "delete the oldest rows of a bucket that is larger; with a primary key, only the changelog's; 0 keeps them")
+	cli.DurationVar(flags, age, "retention", 0, "delete a log's rows that are older; with a primary key, only the changelog's (see --row-ttl); 0 keeps them")
+	cli.SizeVar(flags, bytes, "retention-bytes", 0, "delete the oldest rows of a bucket that is larger; with a primary key, only the changelog's (see --row-ttl); 0 keeps them")
 	flags.StringVar(compression, "compression", "", "how rows are stored and sent (by default as their writer or the server compresses them)")
 	cli.NameValue(flags, "compression", "none|lz4|zstd")
 }
@@ -96,6 +98,7 @@ func (d *Definition) Options() protocol.Options {
 	o := d.options
 	o.RetentionMs = d.retention.Milliseconds()
 	o.DeleteRetentionMs = d.deleteRetention.Milliseconds()
+	d.rowTTL.define(&o)
 	d.lake.define(&o)
 	return o
 }
@@ -144,7 +147,8 @@ func newCreate(server *fclient.Flags) *cobra.Command {
 		Short: "Create a table",
 		Long:  "Create a table, and its database if necessary. 'tidemark write --create' takes the columns from a file instead.\n\n" + SchemaHelp,
 		Example: `  tidemark table create trips --schema 'id int64, city string, fare float64' --buckets 4 --bucket-key id --retention 30d
-  tidemark table create shop.totals --schema 'item string, sold int64' --primary-key item --aggregate sold=sum`,
+  tidemark table create shop.totals --schema 'item string, sold int64' --primary-key item --aggregate sold=sum
+  tidemark table create sessions --schema 'id string, seen timestamp' --primary-key id --row-ttl 7d --row-ttl-column seen`,
 		Args: cli.Exactly("TABLE"),
 	}
 	definition := AddDefinition(c, "the table's columns")

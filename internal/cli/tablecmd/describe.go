@@ -68,7 +68,8 @@ func settings(o protocol.Options) []setting {
 		{"buckets", fmt.Sprint(o.Buckets)}, {"bucket-key", strings.Join(o.BucketKey, ",")}, {"partition-by", strings.Join(o.PartitionBy, ",")},
 		{"primary-key", strings.Join(o.PrimaryKey, ",")}, {"merge", cmp.Or(o.Merge, merge)}, {"version-column", o.VersionColumn},
 		{"versioned-deletes", versionedDeletes}, {"delete-retention", deleteRetention},
-		{"aggregate", strings.Join(aggregates, ",")}, {"retention", age}, {"retention-bytes", size}, {"compression", o.Compression},
+		{"aggregate", strings.Join(aggregates, ",")}, {"row-ttl", formatMs(o.RowTTLMs)}, {"row-ttl-column", o.RowTTLColumn},
+		{"retention", age}, {"retention-bytes", size}, {"compression", o.Compression},
 		{"byte-planes", formatSwitch(o.BytePlanes)}, {"add-columns", addColumns},
 	}, lakeSettings(o)...)
 }
@@ -94,8 +95,8 @@ func printTable(c fclient.Call, table *protocol.Table, size *usage, lake *protoc
 	out := render.NewTable(c.OutOrStdout(), "table", fclient.ShortName(table.Name))
 	out.Row("schema version", len(table.Schemas)-1)
 	for _, s := range settings(table.Options) {
-		if s.value != "" {
-			out.Row(s.flag, s.value)
+		if value := s.explained(table.Options); value != "" {
+			out.Row(s.flag, value)
 		}
 	}
 	if size != nil {

@@ -3,6 +3,7 @@ package sqlwrite
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -16,7 +17,7 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// alteration is ALTER TABLE, which renames or replaces the table, changes its columns, or gives it a primary key.
+// alteration is ALTER TABLE, which renames or replaces the table, changes its columns or its row TTL, or gives it a primary key.
 type alteration struct {
 	table    tableName
 	ifExists bool
@@ -27,6 +28,7 @@ type alteration struct {
 	// mayExist names the added columns that have IF NOT EXISTS.
 	mayExist []string
 	defaults []defaultChange
+	options  tableOptions
 	// skipped has the warnings for the actions that have no effect.
 	skipped []string
 }
@@ -52,6 +54,12 @@ func parseAlteration(p *parser) (a alteration) {
 		a.parseAction(p)
 		return struct{}{}
 	})
+	if a.options.hasOthers {
+		p.fail(errAlteration)
+	}
+	if a.options.changesRowTTL() && (a.added.key != nil || a.added.unenforced != nil || a.changesColumns()) {
+		p.fail(unsupported("change the row TTL in a statement of its own"))
+	}
 	if a.added.key != nil && a.changesColumns() {
 		p.fail(unsupported("ADD PRIMARY KEY rebuilds the table, so change its columns in another statement"))
 	}
@@ -60,7 +68,7 @@ func parseAlteration(p *parser) (a alteration) {
 
 func (a *alteration) changesColumns() bool { return a.added.columns != nil || a.defaults != nil }
 
-var errAlteration = unsupported("ALTER TABLE can rename a table, and add columns or a primary key; 'tidemark table alter' makes other changes")
+var errAlteration = unsupported("ALTER TABLE can rename a table, add columns or a primary key, and set row_ttl; 'tidemark table alter' makes other changes")
 
 func (a *alteration) parseAction(p *parser) {
 	switch {
@@ -76,6 +84,8 @@ func (a *alteration) parseAction(p *parser) {
 	case p.take("alter"):
 		p.take("column")
 		a.parseColumnAction(p, p.name())
+	case p.comes("set", "("), p.comes("reset", "("):
+		a.options.parse(p, strings.EqualFold(p.next(), "reset"))
 	case p.take("owner", "to"):
 		a.skip(p, noOwners)
 	case p.take("drop", "constraint"):
@@ -114,7 +124,7 @@ func (a alteration) run(ctx context.Context, s *Service, session Session) error 
 		return a.replace(ctx, s, session)
 	}
 	warning.AddAll(ctx, a.skipped)
-	if a.newName.text == "" && a.added.key == nil && a.added.unenforced == nil && !a.changesColumns() {
+	if a.newName.text == "" && a.added.key == nil && a.added.unenforced == nil && !a.changesColumns() && !a.options.changesRowTTL() {
 		return nil // pg_dump also names sequences and views here
 	}
 	t, err := s.find(ctx, session, a.table)
@@ -128,8 +138,24 @@ func (a alteration) run(ctx context.Context, s *Service, session Session) error 
 		return a.rename(ctx, s, t)
 	case a.added.key != nil:
 		return a.addKey(ctx, s, session, t)
+	case a.options.changesRowTTL():
+		return a.changeRowTTL(ctx, s, t)
 	}
 	return a.changeColumns(ctx, s, session, t)
+}
+
+func (a alteration) changeRowTTL(ctx context.Context, s *Service, t *tablecatalog.Table) error {
+	options, err := a.options.applyTo(t.Options, t.Newest().Schema.Fields())
+	if err != nil {
+		return err
+	}
+	body := flightrpc.AlterTable{Name: t.Name}
+	body.RowTTLMs = a.options.rowTTLMs
+	if a.options.rowTTLColumn != nil {
+		body.RowTTLColumn = &options.RowTTLColumn
+	}
+	_, err = s.o.Tables.DDL.AlterForClient(ctx, body)
+	return err
 }
 
 func (a alteration) rename(ctx context.Context, s *Service, t *tablecatalog.Table) error {

@@ -17,8 +17,7 @@ type tableCreation struct {
 	table       tableName
 	ifNotExists bool
 	columns     columnList
-	// hasOptions is set if the statement says how PostgreSQL should store the table.
-	hasOptions bool
+	options     tableOptions
 }
 
 const noStorageOptions = "PostgreSQL's options for storage, partitions, replication and triggers have no effect; 'tidemark table' sets a table's options"
@@ -33,13 +32,12 @@ func parseTableCreation(p *parser) (c tableCreation) {
 	}
 	p.expect(")")
 	if p.take("partition", "by") {
-		c.hasOptions = true
+		c.options.hasOthers = true
 		p.name()
 		p.skipParentheses()
 	}
 	if p.take("with") {
-		c.hasOptions = true
-		p.skipParentheses()
+		c.options.parse(p, false)
 	}
 	if p.kind == sqllex.Word {
 		p.fail(unsupported("%.50s is not supported in CREATE TABLE; 'tidemark table create' sets a table's options", strings.ToUpper(p.text)))
@@ -52,7 +50,7 @@ func (c tableCreation) run(ctx context.Context, s *Service, session Session) err
 	if err != nil {
 		return err
 	}
-	if c.hasOptions {
+	if c.options.hasOthers {
 		warnings = append(warnings, noStorageOptions)
 	}
 	key, err := selectColumns(fields, c.columns.key)
@@ -72,6 +70,9 @@ func (c tableCreation) run(ctx context.Context, s *Service, session Session) err
 	body.Name = s.newName(ctx, database, c.table.table())
 	for _, column := range key {
 		body.Options.PrimaryKey = append(body.Options.PrimaryKey, column.Name)
+	}
+	if body.Options, err = c.options.applyTo(body.Options, fields); err != nil {
+		return err
 	}
 	_, err = s.o.Tables.DDL.CreateTable(ctx, body)
 	if c.ifNotExists && isTaken(err) {

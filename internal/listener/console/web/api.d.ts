@@ -35,7 +35,7 @@ declare namespace API {
 
   interface TableOptions {
     bucket_key?: string[]; partition_by?: string[]; primary_key?: string[]; retention_ms?: number; retention_bytes?: number;
-    merge?: string; version_column?: string; aggregates?: Record<string, string>;
+    merge?: string; version_column?: string; aggregates?: Record<string, string>; row_ttl_ms?: number; row_ttl_column?: string;
     lake?: boolean; lake_freshness_ms?: number; log_retention_ms?: number;
   }
   interface Lake {

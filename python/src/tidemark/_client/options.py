@@ -11,7 +11,7 @@ _CREATE_OPTIONS = {
     *_COLUMN_LISTS,
     *("buckets", "retention_ms", "retention_bytes", "compression", "byte_planes", "add_columns"),
     *("lake", "lake_freshness_ms", "log_retention_ms", "lake_history_ms", "lake_stale_reads", "lake_portable_types"),
-    *("merge", "version_column", "versioned_deletes", "delete_retention_ms", "aggregates"),
+    *("merge", "version_column", "versioned_deletes", "delete_retention_ms", "aggregates", "row_ttl_ms", "row_ttl_column"),
 }
 
 

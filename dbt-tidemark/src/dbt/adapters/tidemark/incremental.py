@@ -30,6 +30,8 @@ class Settings:
         self.unique_key = [] if self.strategy == "append" else _as_list(config.get("unique_key"))
         self._updated = [_unquoted(name).lower() for name in _as_list(config.get("merge_update_columns"))]
         self._excluded = [_unquoted(name).lower() for name in _as_list(config.get("merge_exclude_columns"))]
+        self.row_ttl = config.get("row_ttl")
+        self._row_ttl_column = _unquoted(config.get("row_ttl_column") or "")
         if self.strategy not in ("default", "append", "delete+insert", "merge", "microbatch"):
             raise CompilationError(
                 f"Tidemark has no incremental strategy '{self.strategy}'. Use 'append', 'delete+insert', 'merge' or 'microbatch'."
@@ -43,6 +45,15 @@ class Settings:
             raise CompilationError(f"`on_schema_change` must be one of {', '.join(_SCHEMA_CHANGES)}.")
         if self._updated and self._excluded:
             raise CompilationError("Give only one of `merge_update_columns` and `merge_exclude_columns`.")
+        if self.row_ttl is not None and not self.unique_key:
+            raise CompilationError("`row_ttl` needs a `unique_key`, and another strategy than 'append'.")
+        if self._row_ttl_column and self.row_ttl is None:
+            raise CompilationError("`row_ttl_column` needs `row_ttl`.")
+
+    @property
+    def row_ttl_options(self) -> str:
+        """The list for ALTER TABLE ... SET."""
+        return f"row_ttl = {_literal(str(self.row_ttl))}, row_ttl_column = {_literal(self._row_ttl_column)}"
 
     @property
     def merges(self) -> bool:
@@ -78,6 +89,7 @@ class IncrementalRun:
                 self._replace_with(computed)
                 return response
             self._add(computed, is_empty=response.rows_affected == 0)
+            self._set_row_ttl(self._target)
         except DbtDatabaseError:
             with suppress(DbtDatabaseError):
                 self._claim.check_held()  # a later run drops the tables of this one
@@ -99,7 +111,7 @@ class IncrementalRun:
             self._check_key(self._target, old)
         rows = self._conformed(computed, old, new, columns)
         if key and has_key:
-            has_key = self._check_key(rows, columns, is_needed=self._settings.strategy != "delete+insert")
+            has_key = self._check_key(rows, columns, is_needed=self._settings.strategy != "delete+insert" or bool(self._settings.row_ttl))
 
         added = {name: kind for name, kind in columns.items() if name not in old}
         if not has_key or not old.items() <= columns.items() or not all(map(_ADDABLE_TYPE.fullmatch, added.values())):
@@ -164,9 +176,15 @@ class IncrementalRun:
     def _replace_with(self, staged: BaseRelation) -> None:
         if self._settings.unique_key:
             columns = self._columns(staged)
-            if self._check_key(staged, columns, is_needed=self._settings.merges):
+            if self._check_key(staged, columns, is_needed=self._settings.merges or bool(self._settings.row_ttl)):
                 self._adapter.execute(f"alter table {staged} add primary key ({_listed(self._settings.key_among(columns))})")
+        self._set_row_ttl(staged)
         self._claim.replace_with(staged)
+
+    def _set_row_ttl(self, table: BaseRelation) -> None:
+        """Without the setting, the table keeps the row TTL that it has."""
+        if self._settings.row_ttl is not None:
+            self._adapter.execute(f"alter table {table} set ({self._settings.row_ttl_options})")
 
     def _check_key(self, table: BaseRelation, columns: Columns, is_needed: bool = True) -> bool:
         """Reports whether unique_key can be a table's primary key. If not, it raises an error or, unless a key is needed, warns."""
@@ -185,7 +203,7 @@ class IncrementalRun:
         problem = f"The `unique_key` of {self._target.identifier} cannot be its primary key: {fault}."
         if is_needed:
             alternative = " To keep them without a primary key, set incremental_strategy='delete+insert'."
-            if self._settings.strategy == "microbatch":
+            if self._settings.strategy == "microbatch" or self._settings.row_ttl:
                 alternative = ""
             raise DbtRuntimeError(f"{problem} The model is unchanged.\nCorrect the rows or the key.{alternative}")
         logger.warning(f"{problem} As long as that is so, each run with new rows copies the whole table.")
@@ -215,6 +233,10 @@ def _unquoted(name: str) -> str:
 
 def _quoted(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
+
+
+def _literal(text: str) -> str:
+    return "'" + text.replace("'", "''") + "'"
 
 
 def _listed(names: list[str]) -> str:

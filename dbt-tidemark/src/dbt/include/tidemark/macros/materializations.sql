@@ -77,6 +77,9 @@
   {% if config.get('on_configuration_change', 'apply') != 'apply' %}
     {% do exceptions.raise_compiler_error("Tidemark always applies the changes of a model. Remove `on_configuration_change`.") %}
   {% endif %}
+  {% if (config.get('row_ttl') or config.get('row_ttl_column')) and config.get('materialized') != 'incremental' %}
+    {% do exceptions.raise_compiler_error("`row_ttl` needs an incremental model with a `unique_key`. The rows of a view expire with those of its sources.") %}
+  {% endif %}
   {% for name in ['indexes', 'unlogged', 'persist_docs'] if config.get(name) %}
     {% do exceptions.warn(model.name ~ ": `" ~ name ~ "` has no effect in Tidemark") %}
   {% endfor %}

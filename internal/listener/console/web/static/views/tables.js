@@ -13,8 +13,14 @@ import { firstTable } from "./welcome.js";
 /** @import { View } from "../lib/view.js" */
 
 /** @param {API.TableOptions} options */
-const retention = ({ retention_ms: ms = 0, retention_bytes: bytes = 0 }) =>
-  [ms > 0 && duration(ms), bytes > 0 && size(bytes)].filter(Boolean).join(" or ") || "unlimited";
+const rowTTL = ({ row_ttl_ms: ms = 0, row_ttl_column: column }) => ms > 0 && `${duration(ms)} after ${column ?? "the last write"}`;
+
+/** With a primary key, the retention is that of the changelog, and a row TTL gives it a default. @param {API.TableOptions} options */
+function retention({ retention_ms: own = 0, retention_bytes: bytes = 0, row_ttl_ms: ttl = 0, primary_key: key }) {
+  const ms = own || (ttl && Math.max(ttl, 3_600_000));
+  const bounds = [ms > 0 && duration(ms), bytes > 0 && size(bytes)].filter(Boolean).join(" or ");
+  return bounds && key ? `${bounds} (changelog only)` : bounds || "unlimited";
+}
 
 /** @param {API.TableOptions} options */
 function mergeRule({ merge, version_column: version, aggregates = {} }) {
@@ -148,6 +154,7 @@ export async function table(view) {
       "Rows": !isTopic && rows, "Primary key": options.primary_key?.join(", ") ?? "none", "Merge rule": mergeRule(options),
       "Columns": t.schemas.at(-1)?.length, "Buckets": t.buckets.length,
       "Bucket key": options.bucket_key?.join(", "), "Partitioned by": options.partition_by?.join(", "), "Retention": retention(options),
+      "Row TTL": options.primary_key && (rowTTL(options) || "none"),
     }),
     view.tabs("Rows", ...(options.primary_key ? ["Changelog"] : []), "Schema", "Buckets", ...(isTopic ? [] : ["Lake"]), "Connect"),
     ...(await content().catch((error) => [notice("error", message(error))])),
