@@ -73,6 +73,14 @@ class SQLTest(ServerTest):
         with self.assertRaisesRegex(duckdb.CatalogException, f"name {self.name} does not exist"):
             self.db.sql(f"from {self.name}")
 
+    def test_describe_shows_the_key_and_the_required_columns(self) -> None:
+        schema = pa.schema([("id", pa.int64()), pa.field("it's", pa.int64(), nullable=False), ("note", pa.string())])
+        for name in f"{self.name}_keyed", f"{self.name}.keyed":
+            self.db.write(name, pa.table([[1], [2], ["x"]], schema=schema), primary_key="id")
+            for query in f"describe {name}", f"DESC {name}; -- all", f"show {name}", f"from (describe table {name}) limit 3":
+                described = [(row[0], row[2], row[3]) for row in self.db.sql(query).fetchall()]
+                self.assertEqual(described, [("id", "NO", "PRI"), ("it's", "NO", None), ("note", "YES", None)], query)
+
     def test_a_query_reads_the_table_that_it_names(self) -> None:
         names = [self.name.upper(), *(f"{database}.{self.name}" for database in ("main", "temp", "system", "memory"))]
         for name in names:

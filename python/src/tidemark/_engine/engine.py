@@ -47,7 +47,14 @@ from tidemark._engine.write.view import changed_settings, standalone_query, with
 from .attachments import Attachments, TableView, create_schema, variable_of
 from .catalog import ServerCatalog
 from .library import new_database
-from .names import INTERNAL, create_information_schema, in_duckdb_terms, lists_tables, with_own_listings
+from .names import (
+    INTERNAL,
+    create_information_schema,
+    in_duckdb_terms,
+    lists_tables,
+    with_constraints,
+    with_own_listings,
+)
 from .parameters import exact_parameters
 from .plainviews import PlainView, PlainViews, named_views, with_sources
 from .reads import Opener, Reads, mentions
@@ -415,6 +422,7 @@ class Engine:
         blocked = self._refuse_outdated(cursor, found.statements, [each for each in opened if not change or each[0].name != change.name])
         described = [table for table, _ in opened]
         text = for_columns(text, found.statements, described, parameters, self.search_path, prepared.collations, found.views)
+        text = with_constraints(text, described, self.search_path)
         prepared.collations.check_unscanned(cursor)
         try:
             result = None

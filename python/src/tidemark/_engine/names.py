@@ -1,9 +1,11 @@
 """Translates between the server's names, such as tidemark.default.t, and DuckDB's catalog."""
 
-from collections.abc import Iterator
+import re
+from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
+from tidemark._client.connection import Description
 from tidemark._client.quoting import quote_text
 from tidemark._engine.syntax.statement import Statement
 
@@ -27,6 +29,7 @@ _OWN_FUNCTIONS = {
 # The tables of the database default have a second view in main, where DuckDB looks for names without a schema.
 _IN_DEFAULT = "SELECT view_name FROM duckdb_views() WHERE database_name = 'memory' AND schema_name = 'default'"
 _SERVER_TABLES = f"SELECT (schema_name, view_name) FROM duckdb_views() WHERE contains(sql, '{ROW}')"
+_MAY_DESCRIBE = re.compile(r"\b(describe|show)\b|^\s*desc\b", re.IGNORECASE)
 _SHOW_ALL = (["show", "all", "tables"], ["show", "all"], ["show"], ["describe"])
 
 
@@ -53,6 +56,38 @@ def with_own_listings(statement: Statement, tables: list[str]) -> Statement:
             texts |= dict.fromkeys(range(at, at + len(words)), "")
             texts[at] = _show_all_tables() if words in _SHOW_ALL else _show_tables(tables)
     return statement.replaced(texts)
+
+
+def with_constraints(text: str, tables: list[Description], search_path: Callable[[], list[str]]) -> str:
+    """Makes DESCRIBE show the key and the NOT NULL columns of a table. DuckDB knows the table as a view, which has neither."""
+    if not tables or not _MAY_DESCRIBE.search(text):
+        return text
+    statement = Statement(text)
+    words = statement.words
+    texts: dict[int, str] = {}
+    for at in range(len(words)):
+        if statement.keyword(at) not in ("describe", "desc", "show") or (at > 0 and statement.keyword(at - 1) != "("):
+            continue
+        end = statement.closing(at - 1) if at > 0 else len(words) - (words[-1] == ";")
+        path = words[at + 1 + (statement.keyword(at + 1) == "table") : end]
+        if len(path) % 2 == 0 or set(path[1::2]) - {"."}:
+            continue
+        databases = [path[-3]] if len(path) > 1 else [*map(str.lower, search_path()), "default"]
+        by_database = {table.path[0].lower(): table for table in tables if table.path[1].lower() == path[-1]}
+        if table := next((by_database[each] for each in databases if each in by_database), None):
+            last = statement.tokens[end - 1]
+            texts[at] = f"SELECT * REPLACE ({_constraints(table)}) FROM (DESCRIBE "
+            texts[end - 1] = f"{text[last.start : last.end]})"
+    return statement.replaced(texts).text
+
+
+def _constraints(table: Description) -> str:
+    def marked(column: str, names: list[str], mark: str) -> str:
+        is_listed = f"list_contains([{', '.join(map(quote_text, names))}]::VARCHAR[], column_name)"
+        return f"CASE WHEN {is_listed} THEN '{mark}' ELSE \"{column}\" END AS \"{column}\""
+
+    required = [field.name for field in table.schema if not field.nullable]
+    return f"{marked('null', [*required, *table.primary_key], 'NO')}, {marked('key', table.primary_key, 'PRI')}"
 
 
 def may_name_a_catalog(statement: Statement) -> bool:
