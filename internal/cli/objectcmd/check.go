@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/node/offline"
 	"github.com/tidemark-io/tidemark/internal/service/table/serverstore"
+	"github.com/tidemark-io/tidemark/internal/service/table/streamhost"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 )
 
@@ -40,14 +41,15 @@ Nothing is written. The exit code is 1 if anything is damaged; unused objects do
 'tidemark table repair' has given up.
 
 'tidemark log check' checks the partitions in a data directory, 'tidemark meta check' the metadata alone.`,
-		Example: `  tidemark check --store 's3://bucket?region=eu-central-1' --meta-url etcd://10.0.0.1:2379/prod
+		Example: `  tidemark check --deep
+  tidemark check --store 's3://bucket?region=eu-central-1' --meta-url etcd://10.0.0.1:2379/prod
   tidemark check --store file:///var/lib/bucket --data-dir /var/lib/tidemark --deep --output json`,
 		Args: cli.NoArguments,
 	}
 	c.Flags().BoolVar(&deep, "deep", false, "read and verify every record")
 	output := cli.AddOutputFlag(c)
 	settings := serverconf.AddSettingFlags(c, "store", "wal-store", "data-dir", "meta-url", "meta-cacert", "meta-cert", "meta-key", "meta-user")
-	settings.Say(c, "store", "the bucket to check, as a URL; it is only read")
+	settings.Say(c, "store", "the bucket to check, as a URL; the default is the one in the data directory")
 	settings.Say(c, "wal-store", "the cluster's WAL store, if it has one, as a URL")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		asJSON, err := output.JSON(c)
@@ -58,9 +60,6 @@ Nothing is written. The exit code is 1 if anything is damaged; unused objects do
 		if err != nil {
 			return err
 		}
-		if server.Store == "" {
-			return cli.Usagef(c, "%s needs --store: the bucket to check, as a URL", c.CommandPath())
-		}
 		found, err := inspectMetadata(c, source, server.Store)
 		if err != nil {
 			return err
@@ -69,19 +68,35 @@ Nothing is written. The exit code is 1 if anything is damaged; unused objects do
 			return fmt.Errorf("%w: the bucket cannot be checked against damaged metadata; 'tidemark meta check' shows the details",
 				found.Findings[0])
 		}
-		return checkStore(c, server.Store, server.WALStore, source, found, deep, asJSON)
+		url := source.Store(server.Store)
+		switch {
+		case url == "" && streamhost.StoreInUse(found.State):
+			return cli.Usagef(c, "%s needs --store: the bucket to check, as a URL", c.CommandPath())
+		case url == "":
+			return reportNoStore(c, found, deep, asJSON)
+		}
+		return checkStore(c, url, server.WALStore, source, found, deep, asJSON)
 	}
 	return c
 }
 
 // inspectMetadata reads the named metadata. If that is a file which does not exist, the store may be one of the tablet library.
 func inspectMetadata(c *cobra.Command, source offline.MetaSource, url string) (*meta.Inspection, error) {
-	if _, err := os.Stat(source.String()); source.URL == "" && errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(source.String()); url != "" && source.URL == "" && errors.Is(err, fs.ErrNotExist) {
 		if found, err := offline.InspectLibraryStore(c.Context(), url); found != nil || err != nil {
 			return found, err
 		}
 	}
 	return metacmd.InspectMeta(c, source)
+}
+
+// reportNoStore is the outcome for a node that has never used its object store.
+func reportNoStore(c *cobra.Command, found *meta.Inspection, deep, asJSON bool) error {
+	if asJSON {
+		return json.NewEncoder(c.OutOrStdout()).Encode(storeSummary{Type: "summary", Log: found.Where, ClusterID: found.ClusterID, Deep: deep})
+	}
+	_, err := fmt.Fprintf(c.OutOrStdout(), "cluster %s has nothing in an object store; 'tidemark log check' checks its topics on disk\n", found.ClusterID)
+	return err
 }
 
 // checkStore prints findings as they come, and then a summary.

@@ -63,6 +63,14 @@ func storeURL(configured, dataDir string) string {
 	return configured
 }
 
+// Store returns the configured store, or else the one in the data directory of a single node, or "".
+func (s MetaSource) Store(configured string) string {
+	if s.URL != "" {
+		return configured
+	}
+	return storeURL(configured, s.DataDir)
+}
+
 // openStore opens the store of a cluster, or of its only owner if cluster is empty. It returns nil if there is no store. The
 // caller closes it.
 func openStore(ctx context.Context, o RecoverOptions, cluster string) (*storeRecovery, error) {
