@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/listenerapi"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
@@ -134,4 +135,17 @@ func advertisedBy(l Listener, bound net.Addr) string {
 		return ""
 	}
 	return net.JoinHostPort(boundHost, boundPort)
+}
+
+// otherListeners describes the listeners that a command finds by the node's Kafka address.
+func (n *tableStage) otherListeners() (found listenerapi.Listeners) {
+	if flight := n.config.Tables.Flight; n.flightAddr != nil {
+		found.Flight = &listenerapi.Listener{
+			Address: cmp.Or(n.flightAdvertised, n.flightAddr.String()), IsAdvertised: flight.Advertise != "", TLS: auth.ProtocolOf(flight.Listen).TLS(),
+		}
+	}
+	if n.httpAddr != nil {
+		found.HTTP = &listenerapi.Listener{Address: n.httpAddr.String(), TLS: auth.ProtocolOf(n.config.HTTP).TLS()}
+	}
+	return found
 }

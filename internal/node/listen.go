@@ -85,6 +85,7 @@ func (n *listenerStage) openBroker(context.Context) error {
 		Mirrors:        n.mirrors.host.Handle,
 		Moves:          n.moves.Handle,
 		PlanTopic:      n.objectTopics.PlanTopic,
+		Listeners:      n.otherListeners(),
 		SlowProducers:  n.smallBatches.Topic,
 		SlowConsumers:  n.smallBatches.Group,
 		ZoneTraffic:    zoneTraffic,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/stream/format"
 	"github.com/tidemark-io/tidemark/internal/node"
+	"github.com/tidemark-io/tidemark/internal/service/datadir"
 )
 
 // stoppedServer returns the data directory of a server that has stopped, and its cluster id.
@@ -61,7 +62,18 @@ func TestABucketThatTheMetadataDoesNotKnowIsDamaged(t *testing.T) {
 
 func TestACheckNeedsABucketAndTheMetadata(t *testing.T) {
 	dir, _ := stoppedServer(t)
-	require.Contains(t, tidemark(t, "", "check", "--data-dir", dir).Err, "needs --store")
+	require.Contains(t, done(t, "", "check", "--data-dir", dir), "has nothing in an object store")
 	require.Contains(t, tidemark(t, "", "check", "--store", "file://"+filepath.Join(dir, "gone"), "--data-dir", dir).Err, "no such file")
 	require.Equal(t, ExitFailed, tidemark(t, "", "check", "--store", "file://"+dir, "--data-dir", t.TempDir()).Code)
+}
+
+func TestACheckFindsTheStoreInTheDataDirectory(t *testing.T) {
+	dir := t.TempDir()
+	out, _, stop := serving(t, "--data-dir", dir, "--kafka-listen", "127.0.0.1:0", "--http-listen", "off")
+	done(t, "n\n1\n", "write", "t", "--create", "-s", listening(t, out.String(), "kafka"))
+	require.Equal(t, ExitOK, stop())
+	require.Regexp(t, `  ok  .* [1-9]\d* streams?  every record read  damage 0`, done(t, "", "check", "--deep", "--data-dir", dir))
+
+	require.NoError(t, os.Rename(filepath.Join(dir, datadir.ObjectsDir), filepath.Join(t.TempDir(), "moved")))
+	require.Contains(t, tidemark(t, "", "check", "--data-dir", dir).Err, "needs --store")
 }

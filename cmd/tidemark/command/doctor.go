@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -18,7 +19,13 @@ func newDoctor() *cobra.Command {
 		if err != nil {
 			return doctorcmd.Server{}, err
 		}
-		return serverToExamine(loaded.Server), nil
+		isSet := func(key string) bool {
+			return slices.ContainsFunc(loaded.Values, func(v config.Value) bool { return v.Key == key && v.Source != config.DefaultSource })
+		}
+		server := serverToExamine(loaded.Server)
+		server.HasKafka = isSet("kafka-listen") || loaded.Server.ListenHost != ""
+		server.HasHTTP = isSet("http-listen")
+		return server, nil
 	})
 	flags = serverconf.AddFlags(c)
 	return c

@@ -34,9 +34,6 @@ func flagError(c *cobra.Command, args []string, err error) error {
 		return cli.Usagef(c, "%v", err)
 	}
 	name := unknown.GetSpecifiedName()
-	if (name == "s" || name == "server") && c.Flags().Lookup("flight") != nil {
-		return cli.Usagef(c, "%v; this command talks to the server's Flight listener, which --flight HOST:PORT or TIDEMARK_FLIGHT names", err)
-	}
 	for _, ours := range append(foreignFlags[name], config.FromKafkaValue(name, valueOf(name, args))) {
 		if flag, _, _ := strings.Cut(ours, " "); c.Flags().Lookup(flag) != nil {
 			return cli.Usagef(c, "%v; it is --%s here", err, ours)

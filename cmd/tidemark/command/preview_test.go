@@ -68,5 +68,4 @@ func TestAnIngestionIsCheckedAgainstTheFirstRecords(t *testing.T) {
 	require.Contains(t, s.run("ingest create all --topics (ev.*) --table t.$1 --dry-run", ""), "with the topics events")
 	require.NotContains(t, s.run("ingest list", "")+s.run("table list", ""), "default.events")
 	s.run(create+"--aggregate n=sum --wait", "")
-	s.fails("ingest list -s x", "", ExitUsage, "--flight HOST:PORT")
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 )
 
@@ -52,6 +53,9 @@ certificates are valid and name the advertised hosts; that no listener is open b
 answers and compacts its history; that a SQL worker starts; that no node's compaction or other maintenance keeps failing.
 Nothing is changed; a small file is written and removed again.
 
+With --server, it checks the listeners of that running server instead. So it does with TIDEMARK_SERVER, unless the settings
+have a Kafka listener. The other checks are still those of this machine and these settings.
+
 With --store, it also tries everything that the server assumes of that object store, times it, reads the bucket's settings for
 versioning, soft delete and lifecycle, and estimates the monthly cost. It writes 12 MiB under tidemark-probe/, and deletes them.
 With --wal-store, it tries that store too, and compares it with the one that the data store has recorded.
@@ -63,7 +67,7 @@ The exit code is 1 if a check fails; warnings do not change it.`,
   tidemark doctor --kafka-listen 0.0.0.0:9092 --kafka-advertise broker1:9092 --output json`,
 		Args: cli.NoArguments,
 	}
-	output := cli.AddOutputFlag(c)
+	client, output := kclient.AddFlags(c), cli.AddOutputFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		asJSON, err := output.JSON(c)
 		if err != nil {
@@ -73,7 +77,7 @@ The exit code is 1 if a check fails; warnings do not change it.`,
 		if err != nil {
 			return err
 		}
-		findings := examine(c.Context(), server)
+		findings := examine(c.Context(), server, namedServer(client, server))
 		if asJSON {
 			err = render.WriteJSON(c.OutOrStdout(), findings)
 		} else {
@@ -84,8 +88,8 @@ The exit code is 1 if a check fails; warnings do not change it.`,
 	return c
 }
 
-// examine runs every check.
-func examine(ctx context.Context, server Server) []Finding {
+// examine runs every check. named is nil if the listeners are those of the settings.
+func examine(ctx context.Context, server Server, named *kclient.Flags) []Finding {
 	s := server.Settings
 	var all []Finding
 	all = append(all, examineData(s.DataDir)...)
@@ -98,7 +102,11 @@ func examine(ctx context.Context, server Server) []Finding {
 	all = append(all, examineCertificates(ctx, server, time.Now())...)
 	all = append(all, examineEtcdCertificate(s, time.Now())...)
 	all = append(all, examineOpenListeners(s, s.Security)...)
-	all = append(all, examineKafka(ctx, kafkaListeners(s))...)
+	if named == nil {
+		all = append(all, examineKafka(ctx, kafkaListeners(s))...)
+	} else {
+		all = append(all, examineNamed(ctx, named, !server.HasHTTP)...)
+	}
 	all = append(all, examineSQL(ctx, server))
 	if s.MetaStore.URL != "" {
 		etcd := examineEtcd(ctx, s.MetaStore)
@@ -112,7 +120,7 @@ func examine(ctx context.Context, server Server) []Finding {
 		all = append(all, examineStore(ctx, s)...)
 	}
 	all = append(all, examineWALStore(ctx, s)...)
-	if s.HTTP != "" {
+	if s.HTTP != "" && (named == nil || server.HasHTTP) {
 		all = append(all, examineHTTP(ctx, s))
 	}
 	return all

@@ -18,9 +18,9 @@ const (
 )
 
 // examineMaintenance names the compaction, erasure and other maintenance that keeps failing on any node of the server's cluster.
-func examineMaintenance(ctx context.Context, address string) (findings []Finding) {
+func examineMaintenance(ctx context.Context, address string, login ...kgo.Opt) (findings []Finding) {
 	const check = "maintenance"
-	list, err := askProblems(ctx, address)
+	list, err := askProblems(ctx, address, login)
 	switch {
 	case errors.Is(err, jobapi.ErrUnsupported):
 		return nil
@@ -37,10 +37,10 @@ func examineMaintenance(ctx context.Context, address string) (findings []Finding
 	return findings
 }
 
-func askProblems(ctx context.Context, address string) (*jobapi.List, error) {
+func askProblems(ctx context.Context, address string, login []kgo.Opt) (*jobapi.List, error) {
 	ctx, cancel := context.WithTimeout(ctx, jobsTimeout)
 	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DialTimeout(answerTime), kgo.RetryTimeout(answerTime))
+	client, err := newClient(address, login)
 	if err != nil {
 		return nil, err
 	}

@@ -63,12 +63,17 @@ func examineListener(ctx context.Context, l config.Listener) ([]Finding, *kadm.M
 	if err != nil {
 		return append(findings, fail("kafka listener", "something that does not speak Kafka listens at %s: %v", local, err)), nil
 	}
-	findings = append(findings, Okay("kafka listener", "%s answers: cluster %s", local, asked.Cluster))
+	return append(findings, examineCluster(ctx, local, asked)...), &asked
+}
+
+// examineCluster checks the addresses that a server has advertised.
+func examineCluster(ctx context.Context, address string, asked kadm.Metadata, login ...kgo.Opt) []Finding {
+	findings := []Finding{Okay("kafka listener", "%s answers: cluster %s", address, asked.Cluster)}
 	for _, b := range asked.Brokers {
 		told := net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
-		findings = append(findings, examineAdvertised(ctx, told, b.NodeID, asked))
+		findings = append(findings, examineAdvertised(ctx, told, b.NodeID, asked, login...))
 	}
-	return findings, &asked
+	return findings
 }
 
 // localAddress returns the address at which this machine reaches a listener: loopback if it listens on all addresses.
@@ -102,11 +107,15 @@ func canListen(ctx context.Context, check, address string) Finding {
 	return Okay(check, "no server runs at %s; the address is free", address)
 }
 
+func newClient(address string, login []kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(address), kgo.DialTimeout(answerTime), kgo.RetryTimeout(answerTime)}, login...)...)
+}
+
 // askCluster asks one address for the cluster.
-func askCluster(ctx context.Context, address string) (kadm.Metadata, error) {
+func askCluster(ctx context.Context, address string, login ...kgo.Opt) (kadm.Metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
-	kc, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DialTimeout(answerTime), kgo.RetryTimeout(answerTime))
+	kc, err := newClient(address, login)
 	if err != nil {
 		return kadm.Metadata{}, err
 	}
@@ -115,13 +124,13 @@ func askCluster(ctx context.Context, address string) (kadm.Metadata, error) {
 }
 
 // examineAdvertised checks that an advertised address leads to the node that it belongs to.
-func examineAdvertised(ctx context.Context, told string, node int32, asked kadm.Metadata) Finding {
+func examineAdvertised(ctx context.Context, told string, node int32, asked kadm.Metadata, login ...kgo.Opt) Finding {
 	const check = "advertised address"
 	if !answers(ctx, told) {
 		return fail(check, "%s is advertised, but nothing answers there from here: set --kafka-advertise to an address that "+
 			"clients can reach", told)
 	}
-	there, err := askCluster(ctx, told)
+	there, err := askCluster(ctx, told, login...)
 	switch {
 	case err != nil:
 		return fail(check, "%s is advertised, but what answers there does not speak Kafka: %v", told, err)
@@ -166,21 +175,27 @@ func resolves(ctx context.Context, address string) Finding {
 	return Okay(check, "%s is %s", host, strings.Join(found, ", "))
 }
 
+const httpCheck = "http listener"
+
 // examineHTTP checks the HTTP listener.
 func examineHTTP(ctx context.Context, s config.Server) Finding {
-	const check = "http listener"
 	local := localAddress(s.HTTP)
 	if !answers(ctx, local) {
-		return canListen(ctx, check, s.HTTP)
+		return canListen(ctx, httpCheck, s.HTTP)
 	}
-	status, text, err := get(ctx, auth.ProtocolOf(s.HTTP).HTTPScheme()+"://"+local+"/readyz")
+	return examineReadiness(ctx, auth.ProtocolOf(s.HTTP).HTTPScheme(), local)
+}
+
+// examineReadiness checks an HTTP listener that should be running.
+func examineReadiness(ctx context.Context, scheme, address string) Finding {
+	status, text, err := get(ctx, scheme+"://"+address+"/readyz")
 	switch {
 	case err != nil:
-		return fail(check, "%s: %v", local, err)
+		return fail(httpCheck, "%s: %v", address, err)
 	case status != http.StatusOK:
-		return warn(check, "%s answers, but the server is not ready: %s", local, text)
+		return warn(httpCheck, "%s answers, but the server is not ready: %s", address, text)
 	}
-	return examineReady(check, local, text)
+	return examineReady(httpCheck, address, text)
 }
 
 // examineReady interprets the readiness report of a server that is ready.

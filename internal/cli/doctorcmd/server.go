@@ -13,6 +13,8 @@ import (
 type Server struct {
 	Settings    config.Server
 	Descriptors int64 // the limit; 0 if unknown
+	// HasKafka and HasHTTP say that the settings name those listeners, rather than leave them at their defaults.
+	HasKafka, HasHTTP bool
 	// StartSQLWorker starts a worker and ends it again. It returns the interpreter.
 	StartSQLWorker func(context.Context) (python string, err error)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,12 +18,14 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
+	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const (
 	defaultPort    = "9123"
+	localAddress   = "127.0.0.1:" + defaultPort
 	connectTimeout = 15 * time.Second
 )
 
@@ -32,13 +33,14 @@ const (
 type Flags struct {
 	staleReads bool
 	address    string
-	login      *clientauth.Flags
+	server     *kclient.Flags
 }
 
 // AddFlags adds the connection flags to c and its subcommands.
 func AddFlags(c *cobra.Command) *Flags {
-	f := &Flags{login: clientauth.AddFlags(c)}
-	c.PersistentFlags().StringVar(&f.address, "flight", "", "the server's Flight listener, or several with commas (default $TIDEMARK_FLIGHT, or 127.0.0.1:"+defaultPort+")")
+	f := &Flags{server: kclient.AddFlags(c)}
+	c.PersistentFlags().StringVar(&f.address, "flight", "",
+		"the server's Flight listener, or several with commas (default that of --server, $TIDEMARK_FLIGHT, that of $TIDEMARK_SERVER, or "+localAddress+")")
 	cli.NameValue(c.PersistentFlags(), "flight", "HOST:PORT")
 	return f
 }
@@ -58,40 +60,31 @@ func withPorts(addresses string) string {
 	return strings.Join(all, ",")
 }
 
-// Candidates returns the lists of addresses to try in turn. Unless the user has named some, they are this machine, and then the
-// hosts of a properties file's bootstrap.servers.
-func Candidates(named string, kafkaServers []string) []string {
-	if named != "" {
-		return []string{withPorts(named)}
-	}
-	var hosts []string
-	for _, server := range kafkaServers {
-		host, _, err := net.SplitHostPort(server)
-		if err != nil {
-			host = server
-		}
-		hosts = append(hosts, host)
-	}
-	lists := []string{withPorts("127.0.0.1")}
-	if len(hosts) > 0 {
-		lists = append(lists, withPorts(strings.Join(slices.Compact(hosts), ",")))
-	}
-	return slices.Compact(lists)
-}
-
 // connect checks that a server answers, so that a wrong address is reported before any file is read.
-func (f *Flags) connect(ctx context.Context) (client *tableclient.Client, err error) {
-	settings, err := f.login.Settings()
+func (f *Flags) connect(ctx context.Context) (*tableclient.Client, error) {
+	settings, err := f.server.Login()
 	if err != nil {
 		return nil, err
 	}
-	for _, address := range Candidates(cmp.Or(f.address, os.Getenv("TIDEMARK_FLIGHT")), settings.Servers) {
-		client, err = dial(ctx, address, settings)
-		if err == nil || status.Code(err) == codes.Unauthenticated {
-			break
-		}
+	named := f.address
+	if named == "" && !f.server.IsOnCommandLine() {
+		named = os.Getenv("TIDEMARK_FLIGHT")
 	}
-	return client, err
+	if named != "" || !f.server.IsNamed() {
+		return dial(ctx, withPorts(cmp.Or(named, localAddress)), settings)
+	}
+	const remedy = "%w\nTo name the Flight listener yourself, use --flight HOST:PORT or TIDEMARK_FLIGHT."
+	node, err := f.server.FindNode(ctx)
+	if err != nil {
+		return nil, fmt.Errorf(remedy, err)
+	}
+	address, err := node.Reach(node.Flight, "Flight listener")
+	if err != nil {
+		return nil, fmt.Errorf(remedy, err)
+	}
+	forFlight := *settings
+	forFlight.TLS = node.Flight.TLS
+	return dial(ctx, address, &forFlight)
 }
 
 func dial(ctx context.Context, address string, settings *clientauth.Settings) (*tableclient.Client, error) {

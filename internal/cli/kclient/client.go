@@ -26,6 +26,8 @@ import (
 // DefaultServer is where `tidemark serve` listens for Kafka clients by default.
 const DefaultServer = "127.0.0.1:9092"
 
+const serverVariable = "TIDEMARK_SERVER"
+
 // RequestTimeout bounds how long a command waits for an answer from the server.
 const RequestTimeout = 15 * time.Second
 
@@ -45,7 +47,7 @@ func AddFlags(c *cobra.Command) *Flags {
 	cli.NameValue(c.PersistentFlags(), "server", "HOST:PORT")
 	cli.SplitAs(c.PersistentFlags(), "server", cmdline.Words)
 	f.serverFlag = c.PersistentFlags().Lookup("server")
-	if servers := os.Getenv("TIDEMARK_SERVER"); servers != "" {
+	if servers := os.Getenv(serverVariable); servers != "" {
 		f.Servers = strings.Fields(strings.ReplaceAll(servers, ",", " "))
 	}
 	return f
@@ -57,7 +59,7 @@ func (f *Flags) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(settings.Servers) > 0 && !f.serverFlag.Changed && os.Getenv("TIDEMARK_SERVER") == "" {
+	if len(settings.Servers) > 0 && !f.IsOnCommandLine() && os.Getenv(serverVariable) == "" {
 		f.Servers = settings.Servers
 	}
 	return kgo.NewClient(append(append(settings.Kafka(), kgo.SeedBrokers(f.Servers...)), opts...)...)
@@ -68,6 +70,12 @@ const dialTimeout = 5 * time.Second
 // Connect creates a client and checks that a server answers, so that a wrong address is reported at once and in plain
 // words. The caller closes the client.
 func (f *Flags) Connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+	client, _, err := f.connect(ctx, opts...)
+	return client, err
+}
+
+// connect also returns the HOST:PORT of the client's first seed.
+func (f *Flags) connect(ctx context.Context, opts ...kgo.Opt) (_ *kgo.Client, seed string, _ error) {
 	opts = append([]kgo.Opt{
 		kgo.ClientID("tidemark-cli"),
 		kgo.RetryTimeout(RequestTimeout),
@@ -75,19 +83,19 @@ func (f *Flags) Connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 	}, opts...)
 	client, err := f.newClient(opts...)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	err = skipSilentSeeds(ctx, client, f.Servers)
+	first, err := skipSilentSeeds(ctx, client, f.Servers)
 	if err == nil {
 		err = client.Ping(ctx)
 	}
 	if err != nil {
 		client.Close()
-		return nil, f.unreachable(err)
+		return nil, "", f.unreachable(err)
 	}
-	return client, nil
+	return client, f.addresses()[first], nil
 }
 
 // Admin is connect for commands that only administer.

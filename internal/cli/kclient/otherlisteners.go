@@ -1,13 +1,93 @@
 package kclient
 
 import (
-	"slices"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/listenerapi"
 )
 
 // Login returns the TLS settings and the login of the flags, for the server's other listeners.
 func (f *Flags) Login() (*clientauth.Settings, error) { return f.auth.Settings() }
 
-// IsDefault reports whether the server is [DefaultServer]. Call it after [Flags.Connect], which may take another from a file.
-func (f *Flags) IsDefault() bool { return slices.Equal(f.Servers, []string{DefaultServer}) }
+// IsOnCommandLine reports whether --server was given.
+func (f *Flags) IsOnCommandLine() bool { return f.serverFlag.Changed }
+
+// IsNamed reports whether the user has named a server, by the flag, the variable or a properties file.
+func (f *Flags) IsNamed() bool {
+	if f.IsOnCommandLine() || os.Getenv(serverVariable) != "" {
+		return true
+	}
+	settings, err := f.auth.Settings() // whoever connects reports the error
+	return err == nil && len(settings.Servers) > 0
+}
+
+// Node is a server that has answered.
+type Node struct {
+	listenerapi.Listeners
+	listenerapi.Route
+	// Unknown says why it has not told its listeners, or is nil.
+	Unknown error
+
+	hasTLS bool
+}
+
+// FindNode asks the first server that answers for its other listeners.
+func (f *Flags) FindNode(ctx context.Context) (*Node, error) {
+	var local localHosts
+	client, seed, err := f.connect(ctx, kgo.WithHooks(&local))
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	settings, _ := f.auth.Settings() // read before connecting
+	n := &Node{hasTLS: settings.TLS}
+	n.Listeners, n.Unknown = listenerapi.Fetch(ctx, client.SeedBrokers()[0]) // an advertised address may lead elsewhere
+	_, isLocal := local.Load(seed)
+	n.Route = listenerapi.Route{Dialed: seed, Arrived: n.Kafka, IsLocal: isLocal}
+	return n, nil
+}
+
+var errWithoutTLS = errors.New("it has no TLS, although the Kafka listener has")
+
+// Reach returns the HOST:PORT of one of the node's listeners, for a client that sends its login there. what names it in errors.
+func (n *Node) Reach(l *listenerapi.Listener, what string) (address string, err error) {
+	switch {
+	case n.Unknown != nil:
+		err = n.Unknown
+	case l != nil && n.hasTLS && !l.TLS:
+		err = errWithoutTLS
+	default:
+		address, err = n.To(l)
+	}
+	if err != nil {
+		return "", fmt.Errorf("cannot use the %s of the server at %s: %w", what, n.Dialed, err)
+	}
+	return address, nil
+}
+
+// localHosts has the dialed addresses that are on this machine as its keys.
+type localHosts struct{ sync.Map }
+
+// OnBrokerConnect implements kgo.HookBrokerConnect.
+func (hosts *localHosts) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, conn net.Conn, err error) {
+	if err != nil {
+		return
+	}
+	own, _, _ := net.SplitHostPort(conn.LocalAddr().String())
+	peer, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
+	if own == peer || net.ParseIP(peer).IsLoopback() {
+		hosts.Store(net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))), true)
+	}
+}

@@ -12,9 +12,10 @@ import (
 const seedWait = 500 * time.Millisecond
 
 // skipSilentSeeds makes a client leave out the servers before the first that answers. The client itself would wait for each in turn.
-func skipSilentSeeds(ctx context.Context, client *kgo.Client, servers []string) (err error) {
+// It returns the index of that server.
+func skipSilentSeeds(ctx context.Context, client *kgo.Client, servers []string) (first int, err error) {
 	if len(servers) < 2 {
-		return nil
+		return 0, nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -39,11 +40,11 @@ func skipSilentSeeds(ctx context.Context, client *kgo.Client, servers []string) 
 				err = a.err
 				failed++
 			case a.seed == 0:
-				return nil
+				return 0, nil
 			default:
-				return client.UpdateSeedBrokers(servers[a.seed:]...)
+				return a.seed, client.UpdateSeedBrokers(servers[a.seed:]...)
 			}
 		}
 	}
-	return err
+	return 0, err
 }

@@ -3,19 +3,24 @@ package schemaclient
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"net/url"
 	"os"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
+	"github.com/tidemark-io/tidemark/internal/cli"
+	"github.com/tidemark-io/tidemark/internal/cli/kclient"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/listenerapi"
 	"github.com/tidemark-io/tidemark/internal/format/schema/registryclient"
 )
 
 const (
-	urlVariable  = "TIDEMARK_REGISTRY"
-	localAddress = "127.0.0.1:9180/registry"
+	urlVariable = "TIDEMARK_REGISTRY"
+	path        = "/registry"
+	localURL    = "http://127.0.0.1:9180" + path
 )
 
 // Flags say where the registry is.
@@ -23,18 +28,68 @@ type Flags struct{ url string }
 
 // Add adds --registry to c and its subcommands.
 func (f *Flags) Add(c *cobra.Command) {
-	c.PersistentFlags().StringVar(&f.url, "registry", "", "the URL of the schema registry (default $"+urlVariable+", or http://"+localAddress+")")
+	c.PersistentFlags().StringVar(&f.url, "registry", "", "the URL of the schema registry (default $"+urlVariable+", or the server's own)")
 }
 
-// Given reports whether the user has named a registry.
-func (f *Flags) Given() bool { return f.url != "" || os.Getenv(urlVariable) != "" }
-
-// Client returns a client that logs in with the command's login. It does not connect.
-func (f *Flags) Client(login *clientauth.Settings) (*registryclient.Client, error) {
-	address := cmp.Or(f.url, os.Getenv(urlVariable), "http://"+localAddress)
-	server, err := url.Parse(address)
-	if err != nil || (server.Scheme != "http" && server.Scheme != "https") || server.Host == "" || server.RawQuery != "" {
-		return nil, errors.New("--registry takes a URL such as http://" + localAddress)
+// ForRecords returns a client of the registry that has the schemas of a server's records. That may be another service, so the
+// variable counts even beside --server.
+func (f *Flags) ForRecords(c *cobra.Command, server *kclient.Flags) (*registryclient.Client, error) {
+	if named := cmp.Or(f.url, os.Getenv(urlVariable)); named != "" {
+		return clientOf(c, server, named)
 	}
-	return registryclient.New(address, login.HTTP(server)), nil
+	address, err := find(c.Context(), server)
+	if errors.Is(err, listenerapi.ErrUnsupported) && !server.IsNamed() {
+		address, err = localURL, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return clientOf(c, server, address)
+}
+
+// Client returns a client for a command that needs only the registry.
+func (f *Flags) Client(c *cobra.Command, server *kclient.Flags) (*registryclient.Client, error) {
+	named := f.url
+	if named == "" && !server.IsOnCommandLine() {
+		named = os.Getenv(urlVariable)
+	}
+	if named != "" || !server.IsNamed() {
+		return clientOf(c, server, cmp.Or(named, localURL))
+	}
+	address, err := find(c.Context(), server)
+	if err != nil {
+		return nil, err
+	}
+	return clientOf(c, server, address)
+}
+
+// find asks a server for the URL of its registry.
+func find(ctx context.Context, server *kclient.Flags) (string, error) {
+	const remedy = "%w\nTo name the schema registry yourself, use --registry URL or " + urlVariable + "."
+	node, err := server.FindNode(ctx)
+	if err != nil {
+		return "", fmt.Errorf(remedy, err)
+	}
+	address, err := node.Reach(node.HTTP, "HTTP listener")
+	if err != nil {
+		return "", fmt.Errorf(remedy, err)
+	}
+	found := url.URL{Scheme: "http", Host: address, Path: path}
+	if node.HTTP.TLS {
+		found.Scheme = "https"
+	}
+	return found.String(), nil
+}
+
+// clientOf returns a client that logs in with the command's login. It does not connect.
+func clientOf(c *cobra.Command, server *kclient.Flags, address string) (*registryclient.Client, error) {
+	login, err := server.Login()
+	if err != nil {
+		return nil, err
+	}
+	parsed, err := url.Parse(address)
+	if err != nil || (parsed.Scheme != "http" && parsed.Scheme != "https") || parsed.Host == "" || parsed.RawQuery != "" {
+		return nil, cli.Usagef(c, "--registry takes a URL such as %s", localURL)
+	}
+	return registryclient.New(address, login.HTTP(parsed)), nil
 }

@@ -44,14 +44,6 @@ func (f *schemaFlags) addToConsume(c *cobra.Command) {
 	c.Flags().StringVar(&f.keySubject, "key-subject", "", "decode keys that have no schema id with the latest schema of this `SUBJECT`")
 }
 
-func (f *schemaFlags) source(client *kclient.Flags) (schema.Source, error) {
-	login, err := client.Login()
-	if err != nil {
-		return nil, err
-	}
-	return f.registry.Client(login)
-}
-
 // encoded returns the records with their keys and values encoded as the flags say.
 func (f *schemaFlags) encoded(c *cobra.Command, client *kclient.Flags, records iter.Seq2[inputRecord, error]) (iter.Seq2[inputRecord, error], error) {
 	if (f.subject == "" && f.message != "") || (f.keySubject == "" && f.keyMessage != "") {
@@ -60,7 +52,7 @@ func (f *schemaFlags) encoded(c *cobra.Command, client *kclient.Flags, records i
 	if f.subject == "" && f.keySubject == "" {
 		return records, nil
 	}
-	source, err := f.source(client)
+	source, err := f.registry.ForRecords(c, client)
 	if err != nil {
 		return nil, err
 	}
@@ -142,12 +134,13 @@ func (f *schemaFlags) decoding(c *cobra.Command, client *kclient.Flags, exact bo
 		return nil, cli.Usagef(c, "--decode=false excludes --subject and --key-subject")
 	case refused, !asked && exact:
 		return print, nil
-	case !asked && !f.registry.Given() && !client.IsDefault(): // the local registry knows nothing of another server's ids
-		return print, nil
 	}
-	source, err := f.source(client)
-	if err != nil {
+	source, err := f.registry.ForRecords(c, client)
+	switch {
+	case err != nil && (asked || cli.IsUsage(err)):
 		return nil, err
+	case err != nil: // a server need not have a registry
+		return print, nil
 	}
 	for _, subject := range []string{f.keySubject, f.subject} {
 		if subject == "" {

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tidemark-io/tidemark/internal/cli"
-	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
+	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 	"github.com/tidemark-io/tidemark/internal/cli/schemaclient"
 	"github.com/tidemark-io/tidemark/internal/format/schema"
@@ -33,14 +33,14 @@ the subject TOPIC-value, and that of its keys in TOPIC-key.`,
 		Args:    cli.NoArguments,
 		RunE:    func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	server := &connection{login: clientauth.AddFlags(c)}
+	server := &connection{kafka: kclient.AddFlags(c)}
 	server.registry.Add(c)
 	c.AddCommand(newSchemaList(server), newSchemaGet(server), newSchemaRegister(server), newSchemaCheck(server), newSchemaDelete(server))
 	return c
 }
 
 type connection struct {
-	login    *clientauth.Flags
+	kafka    *kclient.Flags
 	registry schemaclient.Flags
 }
 
@@ -62,13 +62,9 @@ func (server *connection) runs(c *cobra.Command, run func(c call, args []string)
 		if len(args) > 0 && args[0] == "" {
 			return cli.Usagef(c, "the subject is empty")
 		}
-		login, err := server.login.Settings()
+		client, err := server.registry.Client(c, server.kafka)
 		if err != nil {
 			return err
-		}
-		client, err := server.registry.Client(login)
-		if err != nil {
-			return cli.Usagef(c, "%v", err)
 		}
 		err = run(call{c, client, asJSON}, args)
 		if errors.Is(err, syscall.ECONNREFUSED) {

@@ -20,6 +20,8 @@ const (
 	// ClockTag asks for the time of the node's machine in ms since 1970. It is not the time that the node goes by, or one clock
 	// would vote through all the nodes that have taken its time.
 	ClockTag = 0x544d0c
+	// ListenersTag asks for the listenerapi.Listeners of the node that answers.
+	ListenersTag = 0x544d0d
 	// MirrorTag has a mirrorapi.Request, and then its Response.
 	MirrorTag = 0x544d10
 	// MoveTag has a moveapi.Request, and then its Status.
@@ -71,6 +73,9 @@ const (
 
 // ShareFailuresTag, in a partition of a DescribeShareGroupOffsets response, has a shareapi.Failures.
 const ShareFailuresTag = 0x544d90
+
+// ShareProgressTag, in a group of a DescribeShareGroupOffsets request, asks for a shareapi.Progress in each partition of the response.
+const ShareProgressTag = 0x544d98
 
 // Empty tagged fields of administrative calls.
 const (

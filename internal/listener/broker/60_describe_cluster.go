@@ -53,6 +53,12 @@ func (c *call) describeCluster(req *kmsg.DescribeClusterRequest) (answer, error)
 		})
 	}
 	req.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag == kafkaext.ListenersTag {
+			listeners := c.server.options.Listeners
+			listeners.Kafka = c.conn.info.Via.Local.String()
+			encoded, _ := json.Marshal(listeners) // plain data
+			resp.UnknownTags.Set(tag, encoded)
+		}
 		if tag == kafkaext.MirrorTag && c.server.options.Mirrors != nil {
 			resp.UnknownTags.Set(tag, c.mirrorRequest(value))
 		}

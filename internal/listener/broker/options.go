@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/listenerapi"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/producerapi"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/trafficapi"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
@@ -46,6 +47,9 @@ type Options struct {
 	// PlanTopic returns a requested topic as the backend would create it, or why it would refuse to. It changes nothing. If it is
 	// nil, topics are created as they are requested.
 	PlanTopic func(backend.CreateTopic) (backend.CreateTopic, error)
+
+	// Listeners are the node's other listeners, which any client may ask for. Their field Kafka is ignored.
+	Listeners listenerapi.Listeners
 
 	// SlowProducers returns the producers of a topic that their small batches hold up on this node. It may be nil.
 	SlowProducers func(topic string) []producerapi.Slow
