@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/batch"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
@@ -56,9 +55,14 @@ func TestF40_WhereOnlyMarkersFollowTheMetricsAndTheStatusPageShowNoLag(t *testin
 		"several-reads":     {2, 4, 0},
 	} {
 		t.Run(group, func(t *testing.T) {
-			_, err := kadm.NewClient(c).CommitOffsets(within(t), group, kadm.OffsetsFromRecords(
-				kgo.Record{Topic: "orders", Partition: test.partition, Offset: test.committed - 1}))
-			require.NoError(t, err)
+			var offsets kadm.Offsets
+			for partition, at := range []int64{7, 20, 104} { // the ends
+				if int32(partition) == test.partition {
+					at = test.committed
+				}
+				offsets.AddOffset("orders", int32(partition), at, -1)
+			}
+			require.NoError(t, kadm.NewClient(c).CommitAllOffsets(within(t), group, offsets))
 			require.Contains(t, metric(t, m, "tidemark_group_lag_records"),
 				fmt.Sprintf("tidemark_group_lag_records{group=%q} %d\n", group, test.lag))
 			_, body := get(t, m.HTTPAddr(), "/status")

@@ -22,7 +22,7 @@ func (n *listenerStage) openViews(actions map[string]flightserver.Action) {
 		flightrpc.ActionPauseView:    flightserver.NewAction("Pause a view: {name}", s.Pause),
 		flightrpc.ActionResumeView:   flightserver.NewAction("Resume a view: {name, skip_lost}", s.Resume),
 		flightrpc.ActionAlterView:    flightserver.NewAction("Change or rebuild a view: {name, query, primary_key, rebuild, ...}", s.Alter),
-		flightrpc.ActionVerifyView:   flightserver.NewAction("Compare a view with its query: {name}", s.Verifier.Verify),
+		flightrpc.ActionVerifyView:   flightserver.NewAction("Compare a view with its query: {name}", s.Verify),
 		flightrpc.ActionDeleteView:   flightserver.NewAction("Delete a view and its rows: {name}", s.Delete),
 		flightrpc.ActionViewFailures: flightserver.NewAction("Tell another node why this node's views fail: {wake}", s.Host.Failures),
 

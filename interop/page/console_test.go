@@ -116,6 +116,21 @@ func (r consoleRig) fillTopics(s *server.Server) {
 	r.must(admin.CreateACLs(ctx, kadm.NewACLs().Topics("orders").ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:guest").Operations(kadm.OpDescribe)))
 }
 
+// fillUnfinishedWork leaves a group without a commit in one partition, and an aborted and an open transaction.
+func (r consoleRig) fillUnfinishedWork(s *server.Server) {
+	ctx, client := r.Context(), r.client(s)
+	admin := kadm.NewClient(client)
+	r.must(admin.CreateTopics(ctx, 2, 1, nil, "halves", "held"))
+	require.NoError(r, client.ProduceSync(ctx, &kgo.Record{Topic: "halves", Partition: 1}, &kgo.Record{Topic: "halves", Partition: 1}).FirstErr())
+	r.commit(admin, "half", "halves", 0)
+	producer := r.client(s, kgo.TransactionalID("held"), kgo.TransactionTimeout(15*time.Minute))
+	require.NoError(r, producer.BeginTransaction())
+	require.NoError(r, producer.ProduceSync(ctx, &kgo.Record{Topic: "held", Value: []byte("undone")}).FirstErr())
+	require.NoError(r, producer.EndTransaction(ctx, kgo.TryAbort))
+	require.NoError(r, producer.BeginTransaction())
+	require.NoError(r, producer.ProduceSync(ctx, &kgo.Record{Topic: "held", Value: []byte("undecided")}).FirstErr())
+}
+
 func (r consoleRig) fillTables(s *server.Server) {
 	numbers := []byte("n\n")
 	for i := range 120 {
@@ -200,6 +215,14 @@ func testInBrowser(t *testing.T, deploy deployment) {
 				require.NoError(t, err)
 				consoleRig{TB: t, install: in}.browser("outcomes", scenario, url, password)
 			})
+		}
+	})
+	t.Run("truth", func(t *testing.T) {
+		r := newConsoleRig(t)
+		s, url := deploy(r)
+		r.fillUnfinishedWork(s)
+		for _, scenario := range []string{"lag", "transactions", "tail", "cascade", "outdated", "tokens", "leaving", "buttons"} {
+			t.Run(scenario, func(t *testing.T) { consoleRig{TB: t, install: r.install}.browser("truth", scenario, url, password) })
 		}
 	})
 }

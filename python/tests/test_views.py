@@ -99,6 +99,13 @@ class ViewTest(ServerTest):
         self.assertRegex(self.run_command("get @.sales Oslo 2026-01-31T08:00:00Z"), r"Oslo.* 7")
         self.assertIn("equals its query: 2 rows", self.run_command("view verify @.sales"))
         self.assertRegex(self.run_command("jobs"), self.named(r"view +@.sales .*running"))
+        self.db.views.pause(self.named("@.sales"))
+        self.assertEqual(self.db.views.verify(self.named("@.sales")).outdated, "")
+        self.write((4, "Rome", 1))
+        self.assertEqual(self.db.views.verify(self.named("@.sales")).outdated, "it is paused, and has a lag of 1")
+        self.assertRegex(self.run_command("view verify @.sales 2>&1 || echo failed"), "is out of date: it is paused.*\nfailed")
+        self.db.delete(self.named("@.orders"), 4)
+        self.db.views.resume(self.named("@.sales"))
         sales = self.named("@.sales")
         for refused in (
             lambda: self.db.write(sales, self.db.table(sales).to_arrow()),

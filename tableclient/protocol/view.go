@@ -113,4 +113,6 @@ type ViewVerification struct {
 	Examples []string `json:"examples,omitempty"`
 	// Unchecked, unless empty, says why rows may differ although the view is right.
 	Unchecked string `json:"unchecked,omitempty"`
+	// Outdated, unless empty, says why the view lacks changes that its sources have had since that round, and is not catching up.
+	Outdated string `json:"outdated,omitempty"`
 }

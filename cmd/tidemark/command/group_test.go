@@ -68,7 +68,7 @@ func listsGroups(t *testing.T, server string) {
 	commit(t, server, "billing", "orders", map[int32]int64{0: 1, 1: 2})
 	commit(t, server, "audit", "orders", map[int32]int64{0: 4})
 	require.Regexp(t, `^GROUP    STATE  TYPE +PROTOCOL +COORDINATOR\naudit    Empty .*\nbilling  Empty .*\n$`, run("group", "list"))
-	require.Equal(t, "GROUP    STATE  MEMBERS  LAG  LARGEST\nbilling  Empty  0        3    3\naudit    Empty  0        0    0\n", run("group", "lag"))
+	require.Equal(t, "GROUP    STATE  MEMBERS  LAG  LARGEST\nbilling  Empty  0        3    3\naudit    Empty  0        2    2\n", run("group", "lag"))
 	require.Equal(t, "billing  Empty  0 members  lag 3\n"+
 		"TOPIC   PARTITION  COMMITTED  START  END  LAG  MEMBER  HOST\n"+
 		"orders  0          1          0      4    3    -       -\n"+
@@ -137,17 +137,18 @@ func movesOffsets(t *testing.T, server string) {
 		args []string
 		want string
 	}{
-		{[]string{"--to", "start"}, table("orders  0          5        0    -5")},
-		{[]string{"--to", "end"}, table("orders  0          5        10   +5")},
-		{[]string{"--to", "7"}, table("orders  0          5        7    +2")},
-		{[]string{"--to", "99"}, table("orders  0          5        10   +5")},
-		{[]string{"--to", "-1"}, table("orders  0          5        9    +4")},
-		{[]string{"--to", "@1700000120000"}, table("orders  0          5        2    -3")},
+		{[]string{"--to", "start"}, table("orders  0          5        0    -5", "orders  1          -        0    -")},
+		{[]string{"--to", "end"}, table("orders  0          5        10   +5", "orders  1          -        2    -")},
+		{[]string{"--to", "7"}, table("orders  0          5        7    +2", "orders  1          -        2    -")},
+		{[]string{"--to", "99"}, table("orders  0          5        10   +5", "orders  1          -        2    -")},
+		{[]string{"--to", "-1"}, table("orders  0          5        9    +4", "orders  1          -        1    -")},
+		{[]string{"--to", "@1700000120000"}, table("orders  0          5        2    -3", "orders  1          -        0    -")},
 		{[]string{"--by", "+3"}, table("orders  0          5        8    +3")},
 		{[]string{"--by", "-100"}, table("orders  0          5        0    -5")},
 		{[]string{"--to", "1", "--topic", "orders"}, table("orders  0          5        1    -4", "orders  1          -        1    -")},
 		{[]string{"--to", "1", "--topic", "orders:1"}, table("orders  1          -        1    -")},
 		{[]string{"--by", "1", "--topic", "orders"}, table("orders  0          5        6    +1")},
+		{[]string{"--by", "1", "--topic", "orders:1"}, table("orders  1          -        1    -")},
 	} {
 		says := dry
 		if slices.Contains(test.args, "99") {
@@ -241,4 +242,14 @@ func keepsOffsetsOfReaders(t *testing.T, server string) {
 	require.Equal(t, ExitFailed, got.Code)
 	require.Contains(t, got.Err, `orders partition 0: live members of group "billing" read the topic; stop them first`)
 	require.Contains(t, done(t, "", "group", "delete-offsets", "billing", "--topic", "other", "--execute", "--server", server), "other  0")
+}
+
+func TestAReaderOfCommittedRecordsIsToldOfAnOpenTransaction(t *testing.T) {
+	server := startFake(t, "orders", 1)
+	open := connectTo(t, server, manual(), kgo.TransactionalID("tx"))
+	require.NoError(t, open.BeginTransaction())
+	write(t, open, "orders", 0, "a")
+	write(t, connectTo(t, server, manual()), "orders", 0, "b")
+	require.Equal(t, output{Code: ExitOK, Err: "warning: partition 0: an open transaction holds back the records from offset 0 on\n"},
+		tidemark(t, "", "consume", "orders", "--read-committed", "--until-end", "--server", server))
 }

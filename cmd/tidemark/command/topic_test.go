@@ -24,7 +24,7 @@ func TestTopicsAreCreatedListedDescribedAndDeleted(t *testing.T) {
 
 	require.Regexp(t, `^TOPIC   PARTITIONS  ID\naudit   2 .*\none     1 .*\norders  2 .*\n$`, run("topic", "list"))
 	golden(t, "topic-list.json", masked(run("topic", "list", "-o", "json")))
-	require.Regexp(t, `^orders  \(id .*\)\nPARTITION  LEADER  EPOCH  START  END  RECORDS\n`+
+	require.Regexp(t, `^orders  \(id .*\)\nPARTITION  LEADER  EPOCH  START  END  OFFSETS\n`+
 		`0          1       \d      0      0    0\n1          1       \d      0      3    3\n$`, run("topic", "describe", "orders"))
 	golden(t, "topic-describe.json", masked(run("topic", "describe", "orders", "-o", "json")))
 

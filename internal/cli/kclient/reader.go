@@ -23,6 +23,14 @@ type Reader struct {
 	probe    *prober
 	group    *membership // nil outside a group
 	Print    func(*kgo.Record) error
+	// Held lists the partitions that had records behind an open transaction at the start, for a reader of committed records.
+	Held []Held
+}
+
+// Held is the first offset of a partition that an open transaction hides.
+type Held struct {
+	Partition int32
+	From      int64
 }
 
 // quietTime is how long a poll may bring nothing before the reader checks whether anything is left.
@@ -170,6 +178,12 @@ func NewReader(ctx context.Context, kc *kgo.Client, topic string, s Span) (*Read
 	if err != nil {
 		return nil, err
 	}
+	var written map[int32]Listed
+	if s.Committed { // first, so that what is written meanwhile does not look held back
+		if written, err = AskOffsets(ctx, kc, topic, partitions, LatestTime, false); err != nil {
+			return nil, err
+		}
+	}
 	readable, err := Extents(ctx, kc, topic, partitions, s.Committed)
 	if err != nil {
 		return nil, err
@@ -182,6 +196,11 @@ func NewReader(ctx context.Context, kc *kgo.Client, topic string, s Span) (*Read
 		return nil, err
 	}
 	r := &Reader{kc: kc, topic: topic, next: from, readable: readable, max: s.Max, probe: NewProber(kc, about, s.Committed)}
+	for _, p := range partitions {
+		if written[p].Err == nil && written[p].Offset > readable[p].End {
+			r.Held = append(r.Held, Held{Partition: p, From: readable[p].End})
+		}
+	}
 	if s.Bounded {
 		until, err := s.Until.Resolve(ctx, kc, topic, readable)
 		if err != nil {

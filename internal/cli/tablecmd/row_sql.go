@@ -65,6 +65,9 @@ func queryText(c *cobra.Command, query string) (string, error) {
 
 func printQuery(ctx context.Context, c *cobra.Command, client *tableclient.Client, query string, output *outputFlags) error {
 	rows, err := client.Query(ctx, query)
+	if err != nil && ctx.Err() != nil {
+		return errors.New("interrupted before the answer; if the statement writes, check whether it has taken effect before you repeat it")
+	}
 	if err != nil {
 		return err
 	}

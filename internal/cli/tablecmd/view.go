@@ -192,7 +192,8 @@ func newViewVerify(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify NAME", Short: "Compare every row of a view with its query", Args: cli.Exactly("NAME"),
 		Long: `Run a view's whole query on its sources as they were at its last round, and compare the result with the view at that time.
-Writes and rounds go on meanwhile. The command shows the first rows that differ, and then exits with 1.`,
+Writes and rounds go on meanwhile. The command shows the first rows that differ, and then exits with 1. It also exits with 1
+if the view is paused or stopped, and lacks changes of its sources.`,
 		Example: "  tidemark view verify shop.sales",
 	}
 	return server.Connected(c, func(ctx context.Context, c fclient.Call) error {
@@ -203,6 +204,8 @@ Writes and rounds go on meanwhile. The command shows the first rows that differ,
 		}
 		lines := v.Examples
 		switch {
+		case v.Missing+v.Extra == 0 && v.Outdated != "":
+			err = fmt.Errorf("%s is out of date: %s. Its rows were right at its last round", name, v.Outdated)
 		case v.Missing+v.Extra == 0:
 			lines = []string{fmt.Sprintf("%s equals its query: %s", name, render.Plural(v.Rows, "row"))}
 		case v.Unchecked != "":

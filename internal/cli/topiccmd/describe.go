@@ -146,7 +146,7 @@ func describePartition(p kadm.PartitionDetail, start, end kclient.Listed) descri
 
 func (d describedTopic) print(c *cobra.Command, settings bool) error {
 	fmt.Fprintf(c.OutOrStdout(), "%s  (id %s)\n", d.Name, d.ID)
-	t := render.NewTable(c.OutOrStdout(), "PARTITION", "LEADER", "EPOCH", "START", "END", "RECORDS")
+	t := render.NewTable(c.OutOrStdout(), "PARTITION", "LEADER", "EPOCH", "START", "END", "OFFSETS")
 	for _, p := range d.Partitions {
 		cells := []any{p.Partition, p.Leader, p.LeaderEpoch, render.OffsetText(p.Start), render.OffsetText(p.End), p.Records}
 		if p.Error != "" {

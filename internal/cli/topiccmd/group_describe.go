@@ -59,19 +59,19 @@ func newGroupDescribe(client *kclient.Flags) *cobra.Command {
 		}
 		rows := []describedGroup{}
 		for _, g := range groups {
-			lag, err := lagOf(c.Context(), kc, g)
+			members, err := assignedMembers(c.Context(), kadm.NewClient(kc), g)
+			if err != nil {
+				return err
+			}
+			lag, err := lagOf(c.Context(), kc, g, members)
 			if err != nil {
 				return err
 			}
 			if isNoGroup(g, lag) {
 				return kclient.Explain("group", g.Group, kerr.GroupIDNotFound)
 			}
-			members := membersOf(g)
 			var failures []shareapi.Failures
 			if g.ProtocolType == "share" {
-				if members, err = shareMembers(c.Context(), kadm.NewClient(kc), g.Group); err != nil {
-					return err
-				}
 				if failures, err = shareapi.FetchFailures(c.Context(), kc, g.Group); err != nil {
 					return kclient.Explain("group", g.Group, err)
 				}
@@ -105,8 +105,12 @@ func slowConsumers(ctx context.Context, kc *kgo.Client, g kadm.DescribedGroup) [
 	return slow
 }
 
-// shareMembers returns the members of a share group with their partitions, which DescribeGroups does not carry.
-func shareMembers(ctx context.Context, admin *kadm.Client, group string) ([]member, error) {
+// assignedMembers returns a group's members with their partitions, which DescribeGroups does not carry for a share group.
+func assignedMembers(ctx context.Context, admin *kadm.Client, g kadm.DescribedGroup) ([]member, error) {
+	if g.ProtocolType != "share" {
+		return membersOf(g), nil
+	}
+	group := g.Group
 	described, err := admin.DescribeShareGroups(ctx, group)
 	members := []member{}
 	for _, m := range described[group].Members {

@@ -41,38 +41,29 @@ type partitionLag struct {
 	Lag       int64  `json:"lag"`
 	Member    string `json:"member"` // reading it, or ""
 	Host      string `json:"host"`
+	// Readers is set in place of those two if several members of a share group read the partition.
+	Readers int `json:"readers,omitempty"`
 }
 
-// lagOf measures how far a group is behind in everything that it has committed or is assigned.
-func lagOf(ctx context.Context, kc *kgo.Client, g kadm.DescribedGroup) (groupLag, error) {
+// lagOf measures how far a group is behind in all topics in which it has committed, and in what is assigned to its members.
+func lagOf(ctx context.Context, kc *kgo.Client, g kadm.DescribedGroup, members []member) (groupLag, error) {
 	admin := kadm.NewClient(kc)
 	out := groupLag{Group: g.Group, State: g.State, Members: len(g.Members), Partitions: []partitionLag{}}
 	committed, err := committedOffsets(ctx, admin, g.Group)
 	if err != nil {
 		return out, err
 	}
-	readers := map[string]map[int32]kadm.DescribedGroupMember{}
-	topics := map[string]map[int32]bool{}
-	add := func(topic string, partition int32) {
-		if topics[topic] == nil {
-			topics[topic], readers[topic] = map[int32]bool{}, map[int32]kadm.DescribedGroupMember{}
-		}
-		topics[topic][partition] = true
+	readers := map[string]map[int32][]member{}
+	for topic := range committed {
+		readers[topic] = map[int32][]member{}
 	}
-	for topic, offsets := range committed {
-		for partition := range offsets {
-			add(topic, partition)
-		}
-	}
-	for _, m := range g.Members {
-		assigned, _ := m.Assigned.AsConsumer()
-		if assigned == nil {
-			continue
-		}
-		for _, t := range assigned.Topics {
-			for _, partition := range t.Partitions {
-				add(t.Topic, partition)
-				readers[t.Topic][partition] = m
+	for _, m := range members {
+		for topic, partitions := range m.Partitions {
+			if readers[topic] == nil {
+				readers[topic] = map[int32][]member{}
+			}
+			for _, partition := range partitions {
+				readers[topic][partition] = append(readers[topic][partition], m)
 			}
 		}
 	}
@@ -80,14 +71,17 @@ func lagOf(ctx context.Context, kc *kgo.Client, g kadm.DescribedGroup) (groupLag
 	if err != nil {
 		return out, err
 	}
-	for _, topic := range slices.Sorted(maps.Keys(topics)) {
-		rows, err := topicLag(ctx, kc, topic, slices.Sorted(maps.Keys(topics[topic])), committed[topic])
+	for _, topic := range slices.Sorted(maps.Keys(readers)) {
+		isRead := func(partition int32) bool { return len(committed[topic])+len(readers[topic][partition]) > 0 }
+		rows, err := topicLag(ctx, kc, topic, isRead, committed[topic])
 		if err != nil {
 			return out, err
 		}
 		for _, row := range rows {
-			if m, ok := readers[topic][row.Partition]; ok {
-				row.Member, row.Host = m.ClientID, m.ClientHost
+			if all := readers[topic][row.Partition]; len(all) == 1 {
+				row.Member, row.Host = all[0].Client, all[0].Host
+			} else {
+				row.Readers = len(all)
 			}
 			if o, ok := shared[topic][row.Partition]; ok && o.Err == nil && o.Lag >= 0 {
 				row.Lag, row.End = o.Lag, max(row.End, row.Committed+o.Lag) // includes records that are not due
@@ -112,7 +106,7 @@ func shareOffsets(ctx context.Context, admin *kadm.Client, g kadm.DescribedGroup
 
 // topicLag measures a group's lag in partitions of one topic. Deleted topics and partitions are left out.
 func topicLag(
-	ctx context.Context, kc *kgo.Client, topic string, partitions []int32, committed map[int32]int64,
+	ctx context.Context, kc *kgo.Client, topic string, isRead func(partition int32) bool, committed map[int32]int64,
 ) ([]partitionLag, error) {
 	about, err := kclient.TopicDetail(ctx, kadm.NewClient(kc), topic)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
@@ -121,7 +115,7 @@ func topicLag(
 	if err != nil {
 		return nil, err
 	}
-	partitions = slices.DeleteFunc(partitions, func(p int32) bool { _, there := about.Partitions[p]; return !there })
+	partitions := slices.DeleteFunc(slices.Sorted(maps.Keys(about.Partitions)), func(p int32) bool { return !isRead(p) })
 	readable, err := kclient.Extents(ctx, kc, topic, partitions, false)
 	if err != nil {
 		return nil, err
@@ -175,7 +169,8 @@ func newGroupLag(client *kclient.Flags) *cobra.Command {
 		Use:   "lag [GROUP...]",
 		Short: "Show how far groups are behind",
 		Long: `Show how far groups are behind: one line for each group, or one line for each partition of the groups that are named.
-Lag is the number of retained offsets from the committed one to the end, and 0 if no record is among them.`,
+Lag is the number of retained offsets from the committed one to the end, and 0 if no record is among them. In a partition
+without a committed offset, all records count.`,
 		Example: `  tidemark group lag
   tidemark group lag billing --output json`,
 		ValidArgsFunction: client.CompleteGroups,
@@ -233,7 +228,11 @@ func lagsOf(ctx context.Context, kc *kgo.Client, names []string) ([]groupLag, er
 		return nil, err
 	}
 	for _, g := range groups {
-		lag, err := lagOf(ctx, kc, g)
+		members, err := assignedMembers(ctx, kadm.NewClient(kc), g)
+		if err != nil {
+			return nil, err
+		}
+		lag, err := lagOf(ctx, kc, g, members)
 		if err != nil {
 			return nil, err
 		}
@@ -272,7 +271,11 @@ func (g groupLag) print(c *cobra.Command) error {
 	}
 	t := render.NewTable(c.OutOrStdout(), "TOPIC", "PARTITION", "COMMITTED", "START", "END", "LAG", "MEMBER", "HOST")
 	for _, p := range g.Partitions {
-		t.Row(p.Topic, p.Partition, render.OffsetText(p.Committed), p.Start, p.End, p.Lag, render.Dash(p.Member), render.Dash(p.Host))
+		reader := render.Dash(p.Member)
+		if p.Readers > 0 {
+			reader = render.Plural(p.Readers, "member")
+		}
+		t.Row(p.Topic, p.Partition, render.OffsetText(p.Committed), p.Start, p.End, p.Lag, reader, render.Dash(p.Host))
 	}
 	return t.Flush()
 }

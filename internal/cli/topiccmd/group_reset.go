@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/shareapi"
 )
 
 // movedOffset is a row of `group reset-offsets`. Current is -1 without a commit.
@@ -29,6 +30,8 @@ type movedOffset struct {
 	Partition int32  `json:"partition"`
 	Current   int64  `json:"current"`
 	New       int64  `json:"new"`
+	// ResetEffect is set for a share group, where the two offsets do not tell it.
+	*shareapi.ResetEffect
 }
 
 // resetFlags are the flags of `group reset-offsets`.
@@ -47,7 +50,10 @@ func newGroupReset(client *kclient.Flags) *cobra.Command {
 		Long: `Move the committed offsets of a group to a PLACE, or by a number of offsets. Without --execute nothing changes: the
 command shows what it would do. A group with live members is refused, because they would overwrite the new offsets.
 
-Offsets stay within what can be read. Without --topic, the group's offsets in all topics move.
+Offsets stay within what can be read. Without --topic, all partitions of the group's topics move. --by leaves out a partition
+without a committed offset. If you name that partition, it counts from its start.
+
+A share group moves from its first unfinished record, and gets all later records again, even those that it has finished.
 
 ` + kclient.PlaceHelp,
 		Example: `  tidemark group reset-offsets billing --to start
@@ -87,16 +93,28 @@ Offsets stay within what can be read. Without --topic, the group's offsets in al
 		if asJSON {
 			return render.WriteJSON(c.OutOrStdout(), rows)
 		}
-		t := render.NewTable(c.OutOrStdout(), "TOPIC", "PARTITION", "CURRENT", "NEW", "MOVES")
-		for _, r := range rows {
-			t.Row(r.Topic, r.Partition, render.OffsetText(r.Current), r.New, r.moves())
-		}
-		if err := t.Flush(); err != nil {
+		if err := printMoves(c, rows); err != nil {
 			return err
 		}
 		return cli.DryRunNote(c, f.execute, "moved")
 	}
 	return c
+}
+
+func printMoves(c *cobra.Command, rows []movedOffset) error {
+	header := []string{"TOPIC", "PARTITION", "CURRENT", "NEW", "MOVES"}
+	if slices.ContainsFunc(rows, func(r movedOffset) bool { return r.ResetEffect != nil }) {
+		header = append(header, "SKIPS", "REPEATS")
+	}
+	t := render.NewTable(c.OutOrStdout(), header...)
+	for _, r := range rows {
+		cells := []any{r.Topic, r.Partition, render.OffsetText(r.Current), r.New, r.moves()}
+		if r.ResetEffect != nil {
+			cells = append(cells, r.Skips, r.Repeats)
+		}
+		t.Row(cells...)
+	}
+	return t.Flush()
 }
 
 // moves formats by how much an offset changes.
@@ -112,22 +130,23 @@ type offsetMove struct {
 	to       kclient.Place
 	by       int64
 	relative bool
-	warn     func(beyondEnd error)
+	warn     func(format string, args ...any)
 }
 
 func (f *resetFlags) move(c *cobra.Command, now time.Time) (offsetMove, error) {
+	warn := func(format string, args ...any) { cli.Warnf(c, format, args...) }
 	switch {
 	case (f.to == "") == (f.by == ""):
 		return offsetMove{}, cli.Usagef(c, "%s needs either --to or --by", c.CommandPath())
 	case f.to != "":
 		to, err := kclient.ParsePlace(c, "to", f.to, now)
-		return offsetMove{to: to, warn: func(err error) { cli.Warnf(c, "%v; the end is used instead", err) }}, err
+		return offsetMove{to: to, warn: warn}, err
 	}
 	by, err := strconv.ParseInt(f.by, 10, 64)
 	if err != nil {
 		return offsetMove{}, cli.Usagef(c, "--by is a number such as +10 or -10, not %q", f.by)
 	}
-	return offsetMove{by: by, relative: true}, nil
+	return offsetMove{by: by, relative: true, warn: warn}, nil
 }
 
 // addTopicsFlag adds the flag that names topics and partitions of a group, for [parseTopics] to read.
@@ -197,16 +216,20 @@ func resetOffsets(
 		}
 	}
 	current := committedOffsets
+	var progress shareapi.GroupProgress // nil unless it is a share group
 	if len(described) > 0 && described[0].ProtocolType == "share" {
 		current = firstUnfinished
+		if progress, err = shareapi.FetchProgress(ctx, kc, group); err != nil {
+			return nil, kclient.Explain("group", group, err)
+		}
 	}
 	committed, err := current(ctx, admin, group)
 	if err != nil {
 		return nil, err
 	}
 	if len(topics) == 0 {
-		for topic, offsets := range committed {
-			topics[topic] = slices.Sorted(maps.Keys(offsets))
+		for topic := range committed {
+			topics[topic] = nil
 		}
 	}
 	if len(topics) == 0 {
@@ -214,11 +237,14 @@ func resetOffsets(
 	}
 	rows := []movedOffset{}
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
-		moved, err := moveInTopic(ctx, kc, topic, topics[topic], committed[topic], move)
+		moved, err := moveInTopic(ctx, kc, topic, topics[topic], committed[topic], progress, move)
 		if err != nil {
 			return nil, err
 		}
 		rows = append(rows, moved...)
+	}
+	if progress != nil && slices.ContainsFunc(rows, func(r movedOffset) bool { return r.ResetEffect == nil }) {
+		move.warn("the group gets all records from the new offsets on, even finished ones; this server does not tell how many those are")
 	}
 	if !execute {
 		return rows, nil
@@ -240,14 +266,16 @@ func firstUnfinished(ctx context.Context, admin *kadm.Client, group string) (map
 	return starts, kclient.Explain("group", group, err)
 }
 
-// moveInTopic finds the new offsets in one topic. Moving by a number leaves out partitions without a committed offset.
+// moveInTopic finds the new offsets in one topic. Moving by a number leaves out partitions without a committed offset, unless
+// they are named.
 func moveInTopic(
-	ctx context.Context, kc *kgo.Client, topic string, partitions []int32, committed map[int32]int64, move offsetMove,
+	ctx context.Context, kc *kgo.Client, topic string, partitions []int32, committed map[int32]int64, progress shareapi.GroupProgress, move offsetMove,
 ) ([]movedOffset, error) {
 	about, err := kclient.TopicDetail(ctx, kadm.NewClient(kc), topic)
 	if err != nil {
 		return nil, err
 	}
+	areNamed := len(partitions) > 0
 	partitions, err = kclient.Chosen(about, partitions)
 	if err != nil {
 		return nil, err
@@ -259,7 +287,7 @@ func moveInTopic(
 	var targets map[int32]int64
 	if !move.relative {
 		if err := kclient.CheckOffset(topic, move.to, readable); err != nil {
-			move.warn(err)
+			move.warn("%v; the end is used instead", err)
 		}
 		if targets, err = move.to.Resolve(ctx, kc, topic, readable); err != nil {
 			return nil, err
@@ -271,15 +299,21 @@ func moveInTopic(
 		if !has {
 			current = -1
 		}
-		target := targets[p]
-		if move.relative {
-			if !has {
-				continue
-			}
-			target = current + min(move.by, math.MaxInt64-max(current, 0))
+		e, target := readable[p], targets[p]
+		switch {
+		case !move.relative:
+		case current >= 0:
+			target = current + min(move.by, math.MaxInt64-current)
+		case areNamed:
+			target = e.Start + min(move.by, e.End)
+		default:
+			continue
 		}
-		e := readable[p]
-		rows = append(rows, movedOffset{Topic: topic, Partition: p, Current: current, New: min(max(target, e.Start), e.End)})
+		row := movedOffset{Topic: topic, Partition: p, Current: current, New: min(max(target, e.Start), e.End)}
+		if progress != nil {
+			row.ResetEffect = progress.EffectOfReset(topic, p, current, row.New, e.Start)
+		}
+		rows = append(rows, row)
 	}
 	return rows, nil
 }

@@ -3,6 +3,7 @@ package topiccmd
 import (
 	"encoding/json"
 	"io"
+	"math/bits"
 	"strings"
 	"testing"
 
@@ -10,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/shareapi"
 )
 
 // billing starts a server whose topic has ten records in each of two partitions. The group has committed offset 4 of the first.
@@ -52,8 +55,8 @@ func TestResetOffsetsStayWithinTheLogAndMoveOnlyWithExecute(t *testing.T) {
 	first := func(to int64) movedOffset { return movedOffset{Topic: "orders", Current: 4, New: to} }
 	second := movedOffset{Topic: "orders", Partition: 1, Current: -1, New: 10}
 	for args, want := range map[string][]movedOffset{
-		"--to start":                {first(0)},
-		"--to 99":                   {first(10)},
+		"--to start":                {first(0), {Topic: "orders", Partition: 1, Current: -1}},
+		"--to 99":                   {first(10), second},
 		"--by -100":                 {first(0)},
 		"--by 9223372036854775807":  {first(10)},
 		"--by 1 --topic orders":     {first(5)},
@@ -67,8 +70,8 @@ func TestResetOffsetsStayWithinTheLogAndMoveOnlyWithExecute(t *testing.T) {
 	require.NoError(t, run("reset-offsets billing --by 3 --execute", new(any)))
 	var lags []groupLag
 	require.NoError(t, run("lag billing", &lags))
-	require.Equal(t, []partitionLag{{Topic: "orders", Committed: 7, End: 10, Lag: 3}}, lags[0].Partitions)
-	require.EqualValues(t, 3, lags[0].Total)
+	require.Equal(t, []partitionLag{{Topic: "orders", Committed: 7, End: 10, Lag: 3}, {Topic: "orders", Partition: 1, Committed: -1, End: 10, Lag: 10}}, lags[0].Partitions)
+	require.EqualValues(t, 13, lags[0].Total)
 }
 
 func TestAResetIsRefusedWhileTheGroupHasMembers(t *testing.T) {
@@ -112,4 +115,28 @@ func TestTopicsAndTheirPartitionsAreTakenAsAList(t *testing.T) {
 	topics, err := parseTopics(NewGroup(), []string{"a:0, 1, b\nc:2", "7"})
 	require.NoError(t, err)
 	require.Equal(t, map[string][]int32{"a": {0, 1}, "b": nil, "c": {2}, "7": nil}, topics)
+}
+
+func TestTheEffectOfAResetIsThatOnEachRecord(t *testing.T) {
+	const end = 8
+	for finished := range 1 << end { // a bit for each offset
+		progress := shareapi.Progress{Next: int64(bits.Len(uint(finished)))}
+		for offset := range progress.Next {
+			last := len(progress.Unfinished) - 1
+			switch {
+			case finished>>offset&1 == 1:
+			case last >= 0 && progress.Unfinished[last][1] == offset-1:
+				progress.Unfinished[last][1] = offset
+			default:
+				progress.Unfinished = append(progress.Unfinished, [2]int64{offset, offset})
+			}
+		}
+		for start := range int64(end) {
+			for to := start; to <= end; to++ {
+				below, from := uint(1<<to-1<<start), uint(1<<end-1<<to)
+				want := shareapi.ResetEffect{Skips: int64(bits.OnesCount(below &^ uint(finished))), Repeats: int64(bits.OnesCount(from & uint(finished)))}
+				require.Equal(t, want, progress.EffectOfReset(to, start), "%+v from %d to %d", progress, start, to)
+			}
+		}
+	}
 }

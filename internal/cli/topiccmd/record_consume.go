@@ -47,8 +47,8 @@ once everything before that PLACE has been read. The end is where it was when th
 With --group it reads as a member of a consumer group and commits what it has printed. --from then applies to partitions
 without a committed offset.
 
-Avro, Protobuf and JSON Schema records are printed as JSON if the registry has their schema. For a server other than the
-default one, name its registry with --registry.
+Avro, Protobuf and JSON Schema records are printed as JSON if the server's registry has their schema. --registry
+names another.
 
 ` + kclient.PlaceHelp + `
 
@@ -166,6 +166,9 @@ func (f *consumeFlags) run(c *cobra.Command, client *kclient.Flags, topic string
 	r, err := kclient.NewReader(ctx, kc, topic, s)
 	if err != nil {
 		return err
+	}
+	for _, held := range r.Held {
+		cli.Warnf(c, "partition %d: an open transaction holds back the records from offset %d on", held.Partition, held.From)
 	}
 	out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
 	if r.Print, err = f.schemas.decoding(c, client, asJSON || f.format != "", printer(out, format, asJSON)); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/base/kgorefusal"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
 )
@@ -21,7 +22,7 @@ import (
 type sender struct {
 	kc       *kgo.Client
 	maxBytes int
-	refusals *kclient.Refusals
+	refusals *kgorefusal.Refusals
 
 	sending sync.Mutex // held while a record is handed to the client
 

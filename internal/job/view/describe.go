@@ -3,6 +3,7 @@ package view
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -152,4 +153,33 @@ func (s *Service) List(ctx context.Context, _ struct{}) (flightrpc.Views, error)
 	}
 	slices.SortFunc(result.Views, func(a, b protocol.View) int { return cmp.Compare(a.Name, b.Name) })
 	return result, nil
+}
+
+// Verify is [Verifier.Verify], and also tells if the view is held up at offsets that its sources have left behind.
+func (s *Service) Verify(ctx context.Context, body protocol.Named) (*protocol.ViewVerification, error) {
+	result, err := s.verifier.Verify(ctx, body)
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.Describe(ctx, body)
+	if err != nil {
+		return nil, err
+	}
+	result.Outdated = outdatedReason(v)
+	return result, nil
+}
+
+// outdatedReason is empty for a view that has all changes of its sources, or will have them after its next rounds.
+func outdatedReason(v *protocol.View) string {
+	lack := "may lack changes of its sources"
+	if v.Lag != nil {
+		lack = fmt.Sprintf("has a lag of %d", *v.Lag)
+	}
+	switch {
+	case v.Lag != nil && *v.Lag == 0, v.State == protocol.ViewRunning && v.Reason == "":
+		return ""
+	case v.State == protocol.ViewRunning, v.State == protocol.ViewUnknown:
+		return fmt.Sprintf("it %s: %s", lack, v.Reason)
+	}
+	return fmt.Sprintf("it is %s, and %s", v.State, lack)
 }

@@ -42,7 +42,7 @@ type Service struct {
 	Reads      *Reads
 	Dependents *Dependents
 	Relations  *Relations
-	Verifier   *Verifier
+	verifier   *Verifier
 
 	o           *Options
 	definitions *definitions
@@ -68,7 +68,7 @@ func New(options Options) *Service {
 	s.Reads = &Reads{o: o, definitions: s.definitions, observer: s.observer, host: s.Host}
 	s.Dependents = &Dependents{o: o, definitions: s.definitions, observer: s.observer, waits: s.waits}
 	s.Relations = &Relations{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql, waits: s.waits, dependents: s.Dependents}
-	s.Verifier = &Verifier{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql}
+	s.verifier = &Verifier{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql}
 	s.lifecycle = s.newLifecycle()
 	o.Rebuilds.AddFiller(rebuild.View, s.Refills)
 	hooks := o.Tables.Hooks

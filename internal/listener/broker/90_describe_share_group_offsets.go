@@ -46,7 +46,7 @@ func (c *call) describeShareGroupOffsets(req *kmsg.DescribeShareGroupOffsetsRequ
 			if g.Topics == nil {
 				g.Topics = c.describableShareTopics(a.Offsets)
 			}
-			out.Topics = c.describedShareOffsets(g.Topics, a.Offsets)
+			out.Topics = c.describedShareOffsets(g.Topics, a.Offsets, shareapi.IsProgressAsked(&g.UnknownTags))
 		}
 		return resp
 	}), nil
@@ -63,7 +63,7 @@ func (c *call) describableShareTopics(offsets []sharegroup.Offset) (topics []kms
 	return topics
 }
 
-func (c *call) describedShareOffsets(wanted []kmsg.DescribeShareGroupOffsetsRequestGroupTopic, offsets []sharegroup.Offset,
+func (c *call) describedShareOffsets(wanted []kmsg.DescribeShareGroupOffsetsRequestGroupTopic, offsets []sharegroup.Offset, withProgress bool,
 ) (topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic) {
 	stored := map[coordinator.TopicPartition]sharegroup.Offset{}
 	for _, o := range offsets {
@@ -86,6 +86,9 @@ func (c *call) describedShareOffsets(wanted []kmsg.DescribeShareGroupOffsetsRequ
 			if o, ok := stored[key]; ok && err == nil && shares != nil {
 				p.StartOffset, p.LeaderEpoch, p.Lag = o.Start, o.LeaderEpoch, lags[key]
 				shareFailures(o).Attach(&p.UnknownTags)
+				if withProgress {
+					shareapi.Progress{Topic: o.Topic, Partition: o.Index, Next: o.Next, Unfinished: o.Ranges}.Attach(&p.UnknownTags)
+				}
 			}
 			out.Partitions = append(out.Partitions, p)
 		}

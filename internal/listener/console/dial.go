@@ -60,8 +60,8 @@ func (b *Backend) Dial(ctx context.Context, address string) (net.Conn, error) {
 
 // kafkaClient returns a client for one request, so that no metadata is stale and nothing runs between requests.
 func (b *Backend) kafkaClient(options ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(append(options,
-		kgo.SeedBrokers(localAddress), kgo.ClientID(auth.NodeClientID+"console"), kgo.DisableClientMetrics(), kgo.RetryTimeout(2*time.Second),
+	return kgo.NewClient(append([]kgo.Opt{
+		kgo.SeedBrokers(localAddress), kgo.ClientID(auth.NodeClientID + "console"), kgo.DisableClientMetrics(), kgo.RetryTimeout(2 * time.Second),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return b.Dial(ctx, address) }),
-	)...)
+	}, options...)...)
 }

@@ -69,6 +69,10 @@ func (r *request) downloadTable() (any, error) {
 	if err := r.node.Tables.Feeds.CheckRead(r.ctx, r.name, nil, ""); err != nil {
 		return nil, err
 	}
+	isCheck := r.query.Get("check") == "true" // a browser would save a refusal as the file
+	if isCheck && r.query.Has("key") {
+		return object{}, r.lookup(func(arrow.RecordBatch) error { return nil })
+	}
 	if r.query.Has("key") {
 		return nil, d.finish(r.lookup(func(rows arrow.RecordBatch) error {
 			if err := d.Begin(rows.Schema()); err != nil {
@@ -78,8 +82,8 @@ func (r *request) downloadTable() (any, error) {
 		}))
 	}
 	plan, err := r.node.Tables.Plans.Plan(r.ctx, r.name, r.selection())
-	if err != nil {
-		return nil, err
+	if err != nil || isCheck {
+		return object{}, err
 	}
 	err = d.Begin(plan.Schema)
 	if err == nil {

@@ -27,7 +27,7 @@ type group struct {
 	Coordinator int32    `json:"coordinator"`
 	Members     int      `json:"members"`
 	Topics      []string `json:"topics"`
-	Lag         int64    `json:"lag"` // -1 if it is known for none of the partitions
+	Lag         int64    `json:"lag"` // -1 in place of a 0 that leaves out partitions
 	members     []*member
 	positions   map[topicPartition]*position
 }
@@ -42,7 +42,7 @@ type member struct {
 	Client     string `json:"client"`
 	Host       string `json:"host"`
 	Partitions int    `json:"partitions"`
-	Lag        int64  `json:"lag"`
+	Lag        int64  `json:"lag"` // as that of a group, and always -1 in a share group, whose records belong to no member
 }
 
 // position is a group's progress in a partition; -1 is unknown.
@@ -51,8 +51,10 @@ type position struct {
 	Committed int64  `json:"committed"`
 	End       int64  `json:"end"`
 	Lag       int64  `json:"lag"`
-	Member    string `json:"member"`
+	Member    string `json:"member"` // empty unless Readers is 1
+	Readers   int    `json:"readers"`
 	owners    []*member
+	isEmpty   bool
 }
 
 func (g *group) position(topic string, partition int32) *position {
@@ -68,7 +70,12 @@ func (g *group) addMember(id, client, host string, assigned kadm.TopicsSet) {
 	g.members, g.Members = append(g.members, m), g.Members+1
 	assigned.Each(func(topic string, partition int32) {
 		p := g.position(topic, partition)
-		p.Member, p.owners = id, append(p.owners, m)
+		p.owners = append(p.owners, m)
+		p.Readers = len(p.owners)
+		p.Member = ""
+		if p.Readers == 1 {
+			p.Member = id
+		}
 	})
 }
 
@@ -160,43 +167,81 @@ func (r *request) addLags(groups map[string]*group) {
 	}
 	r.measureLags(groups, slices.Collect(maps.Keys(topics)))
 	for _, g := range groups {
-		known := len(g.positions) == 0
-		for _, p := range g.positions {
-			known = known || p.Lag >= 0
-			g.Lag, g.Topics = g.Lag+max(0, p.Lag), append(g.Topics, p.Topic)
-			for _, m := range p.owners {
-				m.Partitions, m.Lag = m.Partitions+1, m.Lag+max(0, p.Lag)
-			}
-		}
-		if !known {
-			g.Lag = -1
-			for _, m := range g.members {
-				m.Lag = -1
-			}
-		}
-		slices.Sort(g.Topics)
-		g.Topics = slices.Compact(g.Topics)
+		g.sumLags()
 	}
 }
 
-// measureLags sets the end of each position, and its lag if it has a commit and no lag yet.
+// sumLags sets the lags of the group and its members, and its topics.
+func (g *group) sumLags() {
+	assigned := map[*member][]*position{}
+	for _, p := range g.positions {
+		g.Topics = append(g.Topics, p.Topic)
+		for _, m := range p.owners {
+			assigned[m] = append(assigned[m], p)
+		}
+	}
+	slices.Sort(g.Topics)
+	g.Topics = slices.Compact(g.Topics)
+	g.Lag = totalLag(slices.Collect(maps.Values(g.positions)))
+	for _, m := range g.members {
+		m.Partitions = len(assigned[m])
+		m.Lag = totalLag(assigned[m])
+		if g.Type == "share" {
+			m.Lag = -1
+		}
+	}
+}
+
+// totalLag is -1 if no records are known to wait, but some may.
+func totalLag(positions []*position) (sum int64) {
+	mayBeMore := false
+	for _, p := range positions {
+		sum += max(p.Lag, 0)
+		mayBeMore = mayBeMore || (p.Lag < 0 && !p.isEmpty)
+	}
+	if sum == 0 && mayBeMore {
+		return -1
+	}
+	return sum
+}
+
+// addUncommitted adds the other partitions of the topics in which the group has a commit, and returns those topics.
+func (g *group) addUncommitted(details kadm.TopicDetails) map[string]bool {
+	topics := map[string]bool{}
+	for _, p := range g.positions {
+		if p.Committed >= 0 {
+			topics[p.Topic] = true
+		}
+	}
+	for topic := range topics {
+		for partition := range details[topic].Partitions {
+			g.position(topic, partition)
+		}
+	}
+	return topics
+}
+
+// measureLags sets the end of each position, and its lag unless it has one. The lag stays unknown in a topic without any commit.
 func (r *request) measureLags(groups map[string]*group, topics []string) {
+	details, err := r.admin.ListTopicsWithInternal(r.ctx, topics...)
+	r.tolerate("partitions", err)
 	starts, startErr := r.admin.ListStartOffsets(r.ctx, topics...)
 	ends, endErr := r.admin.ListEndOffsets(r.ctx, topics...)
 	r.tolerate("offsets", cmp.Or(endErr, startErr))
 	measured := map[*position]*lag.Position{}
 	for _, g := range groups {
+		hasCommit := g.addUncommitted(details)
 		for _, p := range g.positions {
 			start := offsetOf(starts, p.Topic, p.Partition)
 			p.End = offsetOf(ends, p.Topic, p.Partition)
-			if p.Lag < 0 && p.Committed >= 0 && start >= 0 && p.End >= 0 {
+			p.isEmpty = start >= 0 && start == p.End
+			if p.Lag < 0 && hasCommit[p.Topic] && start >= 0 && p.End >= 0 {
 				measured[p] = &lag.Position{Topic: p.Topic, Index: p.Partition, Committed: p.Committed, Start: start, End: p.End}
 			}
 		}
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, probeTimeout)
 	defer cancel()
-	details, _ := r.admin.ListTopicsWithInternal(ctx, topics...) // without leaders, markers count as records
 	lag.Measure(ctx, slices.Collect(maps.Values(measured)), lag.ClientReader(r.kafka, details))
 	for p, m := range measured {
 		p.Lag = m.Lag

@@ -2,17 +2,22 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/base/kgorefusal"
+	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/listener/console/browse"
 )
 
@@ -30,6 +35,7 @@ func (r *request) searchRecords() (any, error) {
 		return nil, invalid("%v", err)
 	}
 	query.Schemas = r.node.Schemas
+	query.IsScheduled = r.setting("delivery.mode") == string(topicconfig.DeliveryScheduled)
 	r.w.Header().Set("Content-Type", "application/x-ndjson")
 	r.w.Header().Set("X-Accel-Buffering", "no") // for nginx
 	encoder := json.NewEncoder(r.w)
@@ -59,9 +65,9 @@ func (r *request) getRecord() (answer any, _ error) {
 	if part != "" && part != "key" && part != "value" {
 		return nil, invalid("download is key or value, not %q", part)
 	}
-	found, err := browse.One(r.ctx, r.kafka, topic, int32(partition), offset, func(record *batch.Record) {
+	found, err := browse.One(r.ctx, r.kafka, topic, int32(partition), offset, func(record *batch.Record, outcome browse.Outcome) {
 		if part == "" {
-			answer = browse.Show(int32(partition), browse.NewDecoder(r.node.Schemas).Decode(r.ctx, record), detailBytes)
+			answer = browse.Show(int32(partition), browse.NewDecoder(r.node.Schemas).Decode(r.ctx, record), outcome, detailBytes)
 			return
 		}
 		r.attachment(fmt.Sprintf("%s-%d-%d.%s", r.name, partition, offset, part))
@@ -105,9 +111,18 @@ func (r *request) produce() (any, error) {
 	for _, h := range body.Headers {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: h.Key, Value: bytesOf(h.Value)})
 	}
+	var refusals kgorefusal.Refusals
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
+		conn, err := r.node.Dial(ctx, address)
+		if err != nil {
+			return nil, err
+		}
+		return refusals.Watch(conn), nil
+	}
 	// One attempt without a producer id: a click neither duplicates a record nor leaves producer state behind.
 	options := []kgo.Opt{
 		kgo.DisableIdempotentWrite(), kgo.RecordRetries(0), kgo.RecordDeliveryTimeout(15 * time.Second), kgo.ProducerBatchMaxBytes(2 * maxBodyBytes),
+		kgo.Dialer(dial),
 	}
 	if body.Partition != nil {
 		if _, ok := topic.Partitions[*body.Partition]; !ok {
@@ -121,8 +136,11 @@ func (r *request) produce() (any, error) {
 	}
 	defer producer.Close()
 	err = producer.ProduceSync(r.ctx, record).FirstErr()
-	if errors.Is(err, kerr.InvalidRecord) && record.Key == nil && r.isCompacted() { // the client passes on only the code
+	if errors.Is(err, kerr.InvalidRecord) && record.Key == nil && strings.Contains(r.setting("cleanup.policy"), "compact") {
 		return nil, invalid("%s is compacted, so a record needs a key", r.name)
+	}
+	if refused, _ := refusals.First(record.Partition); refused.Message != "" {
+		return nil, invalid("the record was not stored: %s", refused.Message)
 	}
 	if err != nil {
 		return nil, err

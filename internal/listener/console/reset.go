@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/shareapi"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
@@ -25,6 +26,8 @@ type move struct {
 	From      int64 `json:"from"`
 	To        int64 `json:"to"`
 	End       int64 `json:"end"`
+	// ResetEffect is nil if the coordinator of a share group does not tell it.
+	*shareapi.ResetEffect
 }
 
 // resetGroup only previews unless the call is confirmed.
@@ -67,7 +70,8 @@ func (r *request) resetGroup() (any, error) {
 	return object{"moves": moves, "applied": true}, nil
 }
 
-// planReset keeps every target within its partition's log.
+// planReset keeps every target within its partition's log. A shift leaves out a partition without a commit, unless it is the
+// one that was asked for.
 func (r *request) planReset(g *group, body reset) (moves []move, _ error) {
 	topic, err := r.topic(body.Topic)
 	if err != nil {
@@ -82,22 +86,41 @@ func (r *request) planReset(g *group, body reset) (moves []move, _ error) {
 			return nil, cmp.Or(err, timed.Error())
 		}
 	}
+	var progress shareapi.GroupProgress
+	if g.Type == "share" {
+		if progress, err = shareapi.FetchProgress(r.ctx, r.kafka, g.Name); err != nil {
+			return nil, err
+		}
+	}
 	for _, p := range r.summarize(kadm.TopicDetails{body.Topic: topic})[0].states {
 		from := g.position(body.Topic, p.Partition).Committed
+		origin := from
+		if from < 0 {
+			origin = p.Start
+		}
 		exact, listed := body.Offsets[p.Partition]
 		to, known := map[string]int64{
-			"start": p.Start, "end": p.End, "offset": body.Value, "shift": from + min(body.Value, p.End), "exact": exact,
+			"start": p.Start, "end": p.End, "offset": body.Value, "shift": origin + min(body.Value, p.End), "exact": exact,
 			"time": offsetOf(timed, body.Topic, p.Partition),
 		}[body.To]
 		switch {
 		case !known:
 			return nil, invalid("to is start, end, offset, time, shift or exact, not %q", body.To)
-		case body.Partition != nil && *body.Partition != p.Partition, body.To == "exact" && !listed, body.To == "shift" && from < 0:
+		case body.Partition != nil && *body.Partition != p.Partition, body.To == "exact" && !listed:
+		case body.To == "shift" && from < 0 && body.Partition == nil:
 		case p.Start < 0 || p.End < 0:
 			return nil, refusal(http.StatusServiceUnavailable, "partition %d is offline", p.Partition)
 		default:
-			moves = append(moves, move{p.Partition, from, min(max(to, p.Start), p.End), p.End})
+			m := move{Partition: p.Partition, From: from, To: min(max(to, p.Start), p.End), End: p.End}
+			m.ResetEffect = new(shareapi.Progress{Next: from}.EffectOfReset(m.To, p.Start))
+			if g.Type == "share" {
+				m.ResetEffect = progress.EffectOfReset(body.Topic, p.Partition, from, m.To, p.Start)
+			}
+			moves = append(moves, m)
 		}
+	}
+	if len(moves) == 0 && body.To == "shift" && body.Partition == nil {
+		return nil, invalid("the group has no committed offset in %s to move from; choose a partition, or another place", body.Topic)
 	}
 	if len(moves) == 0 || (body.To == "exact" && len(moves) < len(body.Offsets)) {
 		return nil, invalid("%s has no such partition", body.Topic)

@@ -70,6 +70,7 @@ var routes = []route{
 	{"POST", "ingestion/pause", filtered, 0, (*request).pauseIngestion},
 	{"POST", "ingestion/resume", filtered, 0, (*request).resumeIngestion},
 	{"POST", "ingestion/replay", filtered, 0, (*request).replayIngestion},
+	{"POST", "ingestion/accept", filtered, 0, (*request).acceptIngestion},
 	{"POST", "ingestion/rebuild", filtered, 0, (*request).rebuildIngestion},
 	{"POST", "ingestion/rebuild/check", filtered, 0, (*request).checkIngestionRebuild},
 	{"PATCH", "ingestion", filtered, 0, (*request).alterIngestion},

@@ -43,6 +43,7 @@ func (r *request) deleteIngestion() (any, error) {
 	return withConfirmation(r, r.node.Ingestions.Delete)
 }
 func (r *request) replayIngestion() (any, error) { return withoutBody(r, r.node.Ingestions.Replay) }
+func (r *request) acceptIngestion() (any, error) { return withoutBody(r, r.node.Ingestions.Accept) }
 
 func (r *request) getIngestion() (any, error) {
 	i, err := r.node.Ingestions.Describe(r.ctx, r.named())
@@ -133,7 +134,7 @@ func (r *request) resumeCapture() (any, error) {
 func (r *request) listViews() (any, error)  { return r.node.Views.List(r.ctx, struct{}{}) }
 func (r *request) pauseView() (any, error)  { return withoutBody(r, r.node.Views.Pause) }
 func (r *request) deleteView() (any, error) { return withConfirmation(r, r.node.Views.Delete) }
-func (r *request) verifyView() (any, error) { return withoutBody(r, r.node.Views.Verifier.Verify) }
+func (r *request) verifyView() (any, error) { return withoutBody(r, r.node.Views.Verify) }
 
 func (r *request) getView() (any, error) {
 	v, err := r.node.Views.Describe(r.ctx, r.named())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/uuidtypes"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
 const (
@@ -90,10 +92,23 @@ func (r *request) runStatement(ctx context.Context, access sqlserver.Access, out
 	}
 	// Nothing is written for as long as the statement takes to yield a row.
 	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Time{}) // a recorder has none
-	if err := r.node.SQL.Answer(ctx, sqlserver.Query{Text: statement}, access, out); err != nil {
-		return explained(err, tableservice.Message(err))
+	err = r.node.SQL.Answer(ctx, sqlserver.Query{Text: statement}, access, out)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(context.Cause(ctx), errCancelled) && r.hasChangedNothing(statement, err):
+		return errCancelledInTime
 	}
-	return nil
+	return explained(err, tableservice.Message(err))
+}
+
+// hasChangedNothing takes the error of a statement. Before a write has its first rows, that is the error of a query.
+func (r *request) hasChangedNothing(statement string, failure error) bool {
+	if sqlwrite.MayHaveChanged(failure) || errors.Is(failure, errResultFull) { // RETURNING fills the result after the commit
+		return false
+	}
+	effect, err := r.node.SQL.Writes().EffectOf(r.ctx, statement)
+	return err == nil && effect.Writes && effect.Cancellable
 }
 
 func (r *request) statementKey() statementKey { return statementKey{r.caller(), r.query.Get("id")} }
@@ -135,13 +150,18 @@ func (r *request) checkSQL() (any, error) {
 		return nil, err
 	}
 	removals := []object{}
+	cascaded := []string{}
 	var relations []string
 	for _, removal := range effect.Removals {
 		removals = append(removals, object{"command": removal.Command, "name": removal.Name})
 		relations = append(relations, removal.Relations...)
+		cascaded = append(cascaded, removal.Cascaded...)
 	}
-	dependents, err := r.dependentsOf(relations)
-	return object{"writes": effect.Writes, "cancellable": effect.Cancellable, "removals": removals, "dependents": dependents}, err
+	slices.Sort(cascaded)
+	cascaded = slices.Compact(cascaded)
+	dependents, err := r.dependentsOf(append(relations, cascaded...))
+	dependents = slices.DeleteFunc(dependents, func(d dependent) bool { return d.Kind == "view" && slices.Contains(cascaded, d.Name) })
+	return object{"writes": effect.Writes, "cancellable": effect.Cancellable, "removals": removals, "cascaded": cascaded, "dependents": dependents}, err
 }
 
 // downloadSQL runs a statement a second time, so it does not write.

@@ -12,8 +12,9 @@ const (
 )
 
 var (
-	errCancelled = refusal(http.StatusConflict, "the statement was cancelled")
-	errRepeated  = refusal(http.StatusConflict,
+	errCancelled       = refusal(http.StatusConflict, "the statement was cancelled")
+	errCancelledInTime = refusal(http.StatusConflict, "the statement was cancelled. Nothing was stored or changed")
+	errRepeated        = refusal(http.StatusConflict,
 		"the statement arrived a second time, as after a lost connection, and was not run again; check whether the first has taken effect")
 )
 

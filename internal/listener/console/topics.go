@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -214,13 +213,16 @@ func (r *request) getSettings() (any, error) {
 	return object{"settings": settings}, nil
 }
 
-// isCompacted is false if the topic's settings cannot be read.
-func (r *request) isCompacted() bool {
+// setting returns the value in force for the request's topic, or "" if it cannot be read.
+func (r *request) setting(name string) string {
 	all, _ := r.admin.DescribeTopicConfigs(r.ctx, r.name)
 	described, _ := all.On(r.name, nil)
-	return slices.ContainsFunc(described.Configs, func(c kadm.Config) bool {
-		return c.Key == "cleanup.policy" && strings.Contains(c.MaybeValue(), "compact")
-	})
+	for _, c := range described.Configs {
+		if c.Key == name {
+			return c.MaybeValue()
+		}
+	}
+	return ""
 }
 
 func (r *request) alterSettings() (any, error) {

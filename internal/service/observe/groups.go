@@ -14,7 +14,7 @@ type GroupDetail string
 const (
 	GroupsOff     GroupDetail = "off"       // nothing
 	GroupsByGroup GroupDetail = "group"     // a few series a group
-	GroupsInFull  GroupDetail = "partition" // and one for each partition that the group has an offset for
+	GroupsInFull  GroupDetail = "partition" // and one for each partition of the group's topics
 )
 
 // GroupState is the state of a consumer group.
@@ -24,7 +24,7 @@ type GroupState struct {
 	Members int
 	// Rebalances are those that were completed since the coordinator loaded the group.
 	Rebalances int64
-	Lags       []PartitionLag // of the partitions with a committed offset
+	Lags       []PartitionLag // of all partitions of the topics in which it has a committed offset
 }
 
 // PartitionLag is how many records of a partition, up to its high watermark, a group has not committed yet.
@@ -66,7 +66,7 @@ func Groups(registry prometheus.Registerer, detail *DetailVar, states func() []G
 	f := factory{registry, "group"}
 	g := &groups{
 		detail: detail, states: states,
-		lag: f.describe(Gauge, "lag_records", "Records that the group is behind the high watermarks, over all partitions with a committed offset. Grows with the groups.",
+		lag: f.describe(Gauge, "lag_records", "Records that the group is behind the high watermarks, over all topics in which it has a committed offset. Grows with the groups.",
 			"group"),
 		most:    f.describe(Gauge, "max_lag_records", "Lag of the partition that the group is furthest behind in. Grows with the groups.", "group"),
 		members: f.describe(Gauge, "members", "Members of the group, by its state. Grows with the groups.", "group", "state"),

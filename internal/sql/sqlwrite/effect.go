@@ -3,8 +3,8 @@ package sqlwrite
 import (
 	"context"
 	"slices"
+	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 )
 
@@ -25,6 +25,8 @@ type Removal struct {
 	Name string
 	// Relations has Name, or else the tables and views of that schema which the caller may describe.
 	Relations []string
+	// Cascaded has the other tables and views that CASCADE drops, as far as the caller may describe them.
+	Cascaded []string
 }
 
 const dropSchema = "DROP SCHEMA"
@@ -42,12 +44,15 @@ func (s *Service) EffectOf(ctx context.Context, text string) (Effect, error) {
 		isDefinition := p.is("alter", "drop", "create") && !createsTableAs(p)
 		effect.Cancellable = effect.Cancellable && !isDefinition
 		effect.Writes = effect.Writes || isDefinition || p.is("create", "insert", "update", "delete", "merge", "truncate", "refresh")
-		command, names := parseRemoval(&p)
-		if command != "" && p.err != nil {
+		removed := parseRemoval(&p, func(table tableName) func(name) bool { return s.columnsOf(ctx, table) })
+		if removed.command != "" && p.err != nil {
 			return Effect{}, p.err
 		}
-		for _, name := range names {
-			removal, err := s.resolveRemoval(ctx, command, name)
+		for _, name := range removed.names {
+			removal, err := s.resolveRemoval(ctx, removed.command, name)
+			if err == nil && removed.cascade {
+				removal.Cascaded, err = s.cascadeOf(ctx, removal)
+			}
 			if err != nil {
 				return Effect{}, err
 			}
@@ -85,77 +90,83 @@ func createsTableAs(p parser) bool {
 	return isCreation && p.is("as")
 }
 
-// parseRemoval returns no command for a statement that removes nothing, or only the rows that a condition selects.
-func parseRemoval(p *parser) (command string, names []tableName) {
+// parsedRemoval has no command for a statement that removes nothing, or only the rows that a condition selects.
+type parsedRemoval struct {
+	command string
+	names   []tableName
+	cascade bool
+}
+
+func parseRemoval(p *parser, columnsOf func(tableName) func(name) bool) parsedRemoval {
+	drop := func(command string) parsedRemoval {
+		d := parseTableDrop(p)
+		return parsedRemoval{command: command, names: d.tables, cascade: d.cascade}
+	}
+	change := func(command string, isLimited func(changedTable, parser) bool) parsedRemoval {
+		t := parseChangedTable(p, columnsOf)
+		if p.err == nil && isLimited(t, *p) {
+			return parsedRemoval{}
+		}
+		return parsedRemoval{command: command, names: []tableName{t.table}}
+	}
 	switch {
 	case p.take("drop", "table"):
-		return "DROP TABLE", parseTableDrop(p).tables
+		return drop("DROP TABLE")
 	case p.take("drop", "view"):
-		return "DROP VIEW", parseTableDrop(p).tables
+		return drop("DROP VIEW")
 	case p.take("drop", "materialized", "view"):
-		return DropView, parseTableDrop(p).tables
+		return drop(DropView)
 	case p.take("drop", "schema"):
-		for _, schema := range parseSchemaDrop(p).schemas {
-			names = append(names, tableName{schema})
+		d := parseSchemaDrop(p)
+		removed := parsedRemoval{command: dropSchema, cascade: d.cascade}
+		for _, schema := range d.schemas {
+			removed.names = append(removed.names, tableName{schema})
 		}
-		return dropSchema, names
+		return removed
 	case p.take("truncate"):
-		return "TRUNCATE", parseTruncation(p).tables
+		return parsedRemoval{command: "TRUNCATE", names: parseTruncation(p).tables}
 	case p.take("alter", "table"):
 		if a := parseAlteration(p); a.replacement != nil {
-			return "ALTER TABLE", []tableName{a.table}
+			return parsedRemoval{command: "ALTER TABLE", names: []tableName{a.table}}
 		}
-	case !hasCondition(*p) && p.take("delete", "from"):
-		p.take("only")
-		return Delete, []tableName{p.tableName()}
-	case !hasCondition(*p) && p.take("update"):
-		p.take("only")
-		return "UPDATE", []tableName{p.tableName()}
-	case p.take("merge", "into") && mergesAllRows(*p):
-		p.take("only")
-		return "MERGE", []tableName{p.tableName()}
+	case p.take("delete", "from"):
+		return change(Delete, changedTable.whereLimits)
+	case p.take("update"):
+		return change("UPDATE", changedTable.whereLimits)
+	case p.take("merge", "into"):
+		return change("MERGE", changedTable.mergeLimits)
 	}
-	return "", nil
+	return parsedRemoval{}
 }
 
-// hasCondition reports whether a statement has a WHERE that names anything.
-func hasCondition(p parser) bool {
-	p.skipTo("where")
-	return p.take("where") && p.skipCondition("returning")
+// columnsOf returns a test for the names of a table's columns. Any name passes if the caller cannot know them.
+func (s *Service) columnsOf(ctx context.Context, table tableName) func(name) bool {
+	t, err := s.find(ctx, Session{}, table)
+	if err != nil || !s.o.Tables.Access.May(ctx, auth.Describe, t.Name) {
+		return func(n name) bool { return n.isQuoted || !slices.Contains(conditionWords, strings.ToLower(n.text)) }
+	}
+	columns := map[string]bool{}
+	for _, field := range t.Newest().Schema.Fields() {
+		columns[strings.ToLower(field.Name)] = true
+	}
+	return func(n name) bool { return columns[strings.ToLower(n.text)] }
 }
 
-// mergesAllRows reports whether a MERGE has an UPDATE or DELETE that no condition limits. ON does not limit one for the rows
-// that the source lacks.
-func mergesAllRows(p parser) bool {
-	joinSelects := true // DuckDB has USING (columns) in place of ON
-	p.skipTo("on", "when")
-	for p.take("on") { // the source's joins come first
-		joinSelects = p.skipCondition("on", "when")
-	}
-	for p.take("when") {
-		isByJoin := p.is("matched") && joinSelects
-		p.skipTo("and", "then")
-		hasOwnCondition := p.skipCondition("then")
-		p.take("then")
-		if p.is("update", "delete") && !isByJoin && !hasOwnCondition {
-			return true
-		}
-		p.skipTo("when")
-	}
-	return false
-}
+var conditionWords = []string{"true", "false", "null", "not", "is", "in", "between", "like"}
 
-// skipCondition moves as skipTo does, and reports whether what it passed names anything. Neither true nor 1 = 1 does.
-func (p *parser) skipCondition(ends ...string) bool {
-	passed := *p
-	p.skipTo(ends...)
-	for ; len(passed.text)+len(passed.rest) > len(p.text)+len(p.rest); passed.next() {
-		isName := passed.kind == sqllex.Quoted || passed.kind == sqllex.Word
-		if isName && !passed.is("true", "false", "null", "not", "and", "or", "is") {
-			return true
+func (s *Service) cascadeOf(ctx context.Context, removal Removal) ([]string, error) {
+	dropped := slices.Clone(removal.Relations)
+	for _, relation := range removal.Relations {
+		readers, err := s.o.Readers(relation)
+		if err != nil {
+			return nil, err
 		}
+		dropped = append(dropped, readers...)
 	}
-	return false
+	slices.Sort(dropped)
+	return slices.DeleteFunc(slices.Compact(dropped), func(name string) bool {
+		return name == removal.Name || !s.o.Tables.Access.May(ctx, auth.Describe, name)
+	}), nil
 }
 
 func (s *Service) resolveRemoval(ctx context.Context, command string, target tableName) (Removal, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/extensions"
 	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/stretchr/testify/require"
+	"github.com/tidwall/gjson"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/tableclient"
@@ -160,4 +161,29 @@ func TestConsole_APreviewWarnsOfRecordsThatWouldNotBeStored(t *testing.T) {
 	c.has("GET table?name=log", "", "schemas.#", "1")
 	c.expect(200, "POST topic/record?name=t", `{"value":"no JSON"}`)
 	require.Contains(t, c.expect(200, check, `{"topic":"t","table":"new"}`), "1 of the first 2 records would not be stored; partition 0, offset 1")
+}
+
+func TestConsole_ACheckAsksUnlessAConditionDependsOnTheRow(t *testing.T) {
+	c := openConsole(t, nil)
+	c.writeTable("pay", arrowtest.Schema("n int64, date int64"), protocol.Options{}, "[1, 1]")
+	for removals, conditions := range map[string][]string{
+		"1": {
+			"1 in (1)", "1 between 0 and 2", "'a' like 'a'", "length('a') = 1", "1::date is not null", "date '2026-01-31' < now()", "exists (select 1)",
+			"exists (select n from pay where n = 1)", "n = 1 or true", "(n = 1 or 1 = 1) and true", "not (n = 1 and false)", "n = n", "p.n >= P.n", "s.n = 1",
+			"case when true then true end",
+		},
+		"0": {
+			"n in (1)", `"N" = 1`, "1 = 1 and n = 1", "n = 1 or n = 2", "not (n = 1 or false)", "(n, date) in ((1, 2))", "(n + 1) * 2 = 4", "n between 1 and 2",
+			"abs(n) = 1", "n in (select 1)", "exists (select 1 from s where s.n = p.n)", "(select 1) = n", "n = date", "case when n = 1 or n = 2 then true end",
+		},
+	} {
+		for _, condition := range conditions {
+			for _, text := range []string{
+				"delete from pay p using s where " + condition + " returning n", "update pay as p set n = 1 where " + condition,
+				"merge into pay p using s on " + condition + " when matched then delete",
+			} {
+				require.Equal(t, removals, gjson.Get(c.expect(200, "POST sql/check", statement(text)), "removals.#").Raw, text)
+			}
+		}
+	}
 }

@@ -299,7 +299,7 @@ func TestConsole_EveryCallObeysACLs(t *testing.T) {
 		case "POST ingestion", "POST ingestion/check":
 			guest.expect(403, route+"?name=other", `{"topic":"secret","table":"rows"}`)
 		case "GET ingestion", "POST ingestion/pause", "POST ingestion/resume", "POST ingestion/replay", "PATCH ingestion", "DELETE ingestion",
-			"POST ingestion/rebuild", "POST ingestion/rebuild/check":
+			"POST ingestion/accept", "POST ingestion/rebuild", "POST ingestion/rebuild/check":
 			guest.expect(404, route+"?name=secret&confirm=secret", `{}`)
 		case "GET views": // this node has no SQL workers to plan one
 			require.JSONEq(t, `{"views":[]}`, guest.expect(200, route, ""))
@@ -409,10 +409,10 @@ func TestConsole_ADefaultQuotaSparesReplicationAndTheConsole(t *testing.T) {
 	}
 }
 
-func TestConsole_OnlyACompactedTopicAsksForAKey(t *testing.T) {
+func TestConsole_ARefusedRecordGetsItsReason(t *testing.T) {
 	c := openConsole(t, nil)
 	c.expect(200, "POST topic?name=compacted", `{"settings":{"cleanup.policy":"compact"}}`)
 	c.expect(200, "POST topic?name=validated", `{"settings":{"tidemark.value.schema.validation":"true"}}`)
 	require.Contains(t, c.expect(400, "POST topic/record?name=compacted", `{"value":"v"}`), "a record needs a key")
-	require.NotContains(t, c.expect(400, "POST topic/record?name=validated", `{"value":"v"}`), "compacted")
+	require.Regexp(t, "the record was not stored: .*schema", c.expect(400, "POST topic/record?name=validated", `{"value":"v"}`))
 }

@@ -3,32 +3,9 @@
 
 const assert = require("node:assert/strict");
 const { api, cells, click, deleteNamed, download, follow, loading, look, main, page, role, password, run, see, signIn, submit, type, url, visit } = require("./driver.js");
+const { alarm, badge, countOf, fact, holdAnswer, idle, isWrite, sql, topicWith } = require("./steps.js");
 
-const sql = (statement) => api("POST sql", { statement });
-const countOf = async (table) => Number((await sql(`select count(*) from ${table}`)).rows[0][0]);
-const fact = (name, value) => page.locator(".facts div", { hasText: new RegExp(`^${name}\\s*${value}$`) }).waitFor();
-const badge = (state) => page.locator(".badge").getByText(state, { exact: true }).waitFor();
-const alarm = (text) => page.locator(".toast [role=alert]", { hasText: text });
-const idle = () => page.locator("main:not(:has(progress))").waitFor();
 const buttons = () => page.locator("main > .row").first().getByRole("button").allTextContents();
-const isWrite = (address) => address.pathname.endsWith("/sql");
-
-async function topicWith(name, ...values) {
-  await api(`POST topic?name=${name}`, { partitions: 1 });
-  for (const value of values) await api(`POST topic/record?name=${name}`, { value });
-}
-
-/** Lets the server handle the next matching request. Its answer then waits for the result's `deliver`, or is lost by `drop`. */
-async function holdAnswer(pattern, send) {
-  let hold;
-  const held = new Promise((resolve) => (hold = resolve));
-  await page.route(pattern, async (route) => {
-    const response = await route.fetch();
-    hold({ deliver: () => route.fulfill({ response }), drop: () => route.abort() });
-  }, { times: 1 });
-  await send();
-  return held;
-}
 
 /** Sends the second click of a double click only once the first has had its effect, as a fast server allows. */
 async function slowDoubleClick(name, effect) {
@@ -88,7 +65,7 @@ const scenarios = {
       await idle();
       return page.locator("main").innerText();
     };
-    assert.match(await runAndCancel("insert into pay select 'all', sum(sin(range))::int from range(1000000000000000)"), /the statement was cancelled/);
+    assert.match(await runAndCancel("insert into pay select 'all', sum(sin(range))::int from range(1000000000000000)"), /the statement was cancelled. Nothing was stored/);
     assert.equal(await countOf("pay"), 5);
     const said = await runAndCancel("insert into pay select 'many', range from range(600000)");
     assert.equal(await countOf("pay"), said.includes("Inserted 600,000 rows") ? 600_005 : 5, said);

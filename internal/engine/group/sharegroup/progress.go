@@ -192,6 +192,7 @@ type Offset struct {
 	LeaderEpoch int32
 	Failed      int64 // how many of the unfinished wait for the dead-letter topic
 	GivenUp     sharestate.GivenUp
+	Ranges      [][2]int64 // the first and last offsets of the unfinished, in no order
 }
 
 // Offsets returns the position in each existing partition that has one, grouped by topic.
@@ -204,8 +205,17 @@ func (g *Group) Offsets() (all []Offset) {
 		if name, exists := g.host.Catalog.NameOf(id.Topic); exists && p.Next >= 0 {
 			state := g.state(id, p)
 			start, unfinished := state.Progress()
-			all = append(all, Offset{name, id, start, state.Next, unfinished, p.LeaderEpoch, state.Failed(), p.givenUp})
+			all = append(all, Offset{name, id, start, state.Next, unfinished, p.LeaderEpoch, state.Failed(), p.givenUp, boundsOf(state)})
 		}
 	}
 	return all
+}
+
+func boundsOf(state sharestate.State) (bounds [][2]int64) {
+	for _, ranges := range state.Pages {
+		for _, r := range ranges {
+			bounds = append(bounds, [2]int64{r.First, r.Last})
+		}
+	}
+	return bounds
 }

@@ -119,7 +119,8 @@ func TestOnlyTheLeaderThatLoadedLastStoresProgress(t *testing.T) {
 	require.NoError(t, g.Store(jobs0, first, progress))
 
 	g = s.load()
-	require.Equal(t, []sharegroup.Offset{{Topic: "jobs", Partition: jobs0, Start: 3, Next: 10, Unfinished: 2, LeaderEpoch: 5}}, g.Offsets())
+	want := sharegroup.Offset{Topic: "jobs", Partition: jobs0, Start: 3, Next: 10, Unfinished: 2, LeaderEpoch: 5, Ranges: [][2]int64{{3, 4}}}
+	require.Equal(t, []sharegroup.Offset{want}, g.Offsets())
 	_, _, err = g.Load(jobs0, 4)
 	require.ErrorIs(t, err, sharestate.ErrFenced)
 	state, second, err := g.Load(jobs0, 6)

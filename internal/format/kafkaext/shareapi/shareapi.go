@@ -46,9 +46,15 @@ func (f Failures) Attach(tags *kmsg.Tags) {
 }
 
 // FetchFailures returns the partitions of a share group that have failures.
-func FetchFailures(ctx context.Context, client kmsg.Requestor, group string) (all []Failures, _ error) {
-	req := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
-	resp, err := req.RequestWith(ctx, client)
+func FetchFailures(ctx context.Context, client kmsg.Requestor, group string) ([]Failures, error) {
+	return fetchTagged[Failures](ctx, client, group, kafkaext.ShareFailuresTag)
+}
+
+// fetchTagged describes a group's offsets, and decodes what the partitions have under a tag.
+func fetchTagged[T any](ctx context.Context, client kmsg.Requestor, group string, wanted uint32) (all []T, _ error) {
+	asked := kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: group}
+	asked.UnknownTags.Set(wanted, nil) // the client would drop a tag of the request as a whole
+	resp, err := (&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{asked}}).RequestWith(ctx, client)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +66,7 @@ func FetchFailures(ctx context.Context, client kmsg.Requestor, group string) (al
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {
 				p.UnknownTags.Each(func(tag uint32, value []byte) {
-					if tag == kafkaext.ShareFailuresTag {
+					if tag == wanted {
 						tagged = append(tagged, value)
 					}
 				})
@@ -68,11 +74,11 @@ func FetchFailures(ctx context.Context, client kmsg.Requestor, group string) (al
 		}
 	}
 	for _, encoded := range tagged {
-		var f Failures
-		if err := json.Unmarshal(encoded, &f); err != nil {
+		var decoded T
+		if err := json.Unmarshal(encoded, &decoded); err != nil {
 			return nil, err
 		}
-		all = append(all, f)
+		all = append(all, decoded)
 	}
 	return all, nil
 }

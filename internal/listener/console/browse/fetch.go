@@ -51,7 +51,7 @@ type fetcher struct {
 	broker      brokers
 	topic       kadm.TopicDetail
 	uncommitted bool
-	visit       func(partition int32, r *batch.Record) // r is valid during the call
+	visit       func(partition int32, r *batch.Record, outcome Outcome) // r is valid during the call
 	skipped     func(partition int32, offsets Range, why error)
 }
 
@@ -65,7 +65,7 @@ func (f *fetcher) read(ctx context.Context, ranges map[int32]*Range) error {
 		partitions := slices.Sorted(maps.Keys(ranges))
 		leader := f.topic.Partitions[partitions[0]].Leader
 		partitions = slices.DeleteFunc(partitions, func(p int32) bool { return f.topic.Partitions[p].Leader != leader })
-		progress, err := f.fetch(ctx, leader, partitions, ranges)
+		progress, err := f.fetch(ctx, leader, partitions, ranges, !f.uncommitted)
 		if err != nil {
 			return err
 		}
@@ -76,10 +76,11 @@ func (f *fetcher) read(ctx context.Context, ranges map[int32]*Range) error {
 	}
 }
 
-func (f *fetcher) fetch(ctx context.Context, leader int32, partitions []int32, ranges map[int32]*Range) (progress bool, _ error) {
+// fetch reads once. Only a stable fetch, which ends before the first open transaction, is told of aborts.
+func (f *fetcher) fetch(ctx context.Context, leader int32, partitions []int32, ranges map[int32]*Range, isStable bool) (progress bool, _ error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID, req.SessionEpoch, req.MinBytes, req.MaxBytes, req.MaxWaitMillis = -1, -1, 1, fetchBytes, fetchWaitMs
-	if !f.uncommitted {
+	if isStable {
 		req.IsolationLevel = 1
 	}
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: f.topic.Topic, TopicID: f.topic.ID}}
@@ -92,6 +93,7 @@ func (f *fetcher) fetch(ctx context.Context, leader int32, partitions []int32, r
 	if err != nil {
 		return false, err
 	}
+	var withOutcomes []int32 // to be fetched again
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			r := ranges[p.Partition]
@@ -102,15 +104,35 @@ func (f *fetcher) fetch(ctx context.Context, leader int32, partitions []int32, r
 			} else if r.From >= p.HighWatermark { // that of a new leader may lag
 				f.skipped(p.Partition, *r, kerr.OffsetNotAvailable)
 				r.From = r.To
+			} else if !isStable && r.From < p.LastStableOffset && hasTransactions(p.RecordBatches) {
+				withOutcomes = append(withOutcomes, p.Partition)
+				continue
 			}
-			f.decode(ctx, p, r)
+			f.decode(ctx, p, r, isStable)
 			progress = progress || r.From > before
 		}
 	}
-	return progress, cmp.Or(ctx.Err(), kerr.ErrorForCode(resp.ErrorCode))
+	if err := cmp.Or(ctx.Err(), kerr.ErrorForCode(resp.ErrorCode)); err != nil || len(withOutcomes) == 0 {
+		return progress, err
+	}
+	more, err := f.fetch(ctx, leader, withOutcomes, ranges, true)
+	return progress || more, err
 }
 
-func (f *fetcher) decode(ctx context.Context, p kmsg.FetchResponseTopicPartition, r *Range) {
+func hasTransactions(data []byte) bool {
+	for {
+		b, rest, err := batch.Next(data)
+		if err != nil {
+			return false
+		}
+		if b.Attributes().Transactional() {
+			return true
+		}
+		data = rest
+	}
+}
+
+func (f *fetcher) decode(ctx context.Context, p kmsg.FetchResponseTopicPartition, r *Range, isStable bool) {
 	pending, aborted := p.AbortedTransactions, map[int64]bool{}
 	slices.SortFunc(pending, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
@@ -123,23 +145,28 @@ func (f *fetcher) decode(ctx context.Context, p kmsg.FetchResponseTopicPartition
 		for ; len(pending) > 0 && pending[0].FirstOffset <= b.LastOffset(); pending = pending[1:] {
 			aborted[pending[0].ProducerID] = true
 		}
-		if b.Attributes().Control() {
+		switch isTransactional := b.Attributes().Transactional(); {
+		case b.Attributes().Control():
 			delete(aborted, b.ProducerID())
-		} else if !b.Attributes().Transactional() || !aborted[b.ProducerID()] {
-			f.visitBatch(p.Partition, b, *r)
+		case isTransactional && !isStable:
+			f.visitBatch(p.Partition, b, *r, Pending)
+		case !isTransactional || !aborted[b.ProducerID()]:
+			f.visitBatch(p.Partition, b, *r, "")
+		case f.uncommitted:
+			f.visitBatch(p.Partition, b, *r, Aborted)
 		}
 		data, r.From = rest, max(r.From, b.NextOffset())
 	}
 }
 
-func (f *fetcher) visitBatch(partition int32, b batch.Batch, r Range) {
+func (f *fetcher) visitBatch(partition int32, b batch.Batch, r Range, outcome Outcome) {
 	r = Range{max(r.From, b.BaseOffset()), min(r.To, b.NextOffset())}
 	records := b.Records(limits)
 	defer records.Close()
 	for r.From < r.To && records.Next() {
 		record := records.Record()
 		if record.Offset >= r.From && record.Offset < r.To {
-			f.visit(partition, record)
+			f.visit(partition, record, outcome)
 		}
 		r.From = max(r.From, record.Offset+1)
 	}
@@ -149,14 +176,16 @@ func (f *fetcher) visitBatch(partition int32, b batch.Batch, r Range) {
 }
 
 // One calls visit with the record at an offset, committed or not, and reports whether there is one.
-func One(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail, partition int32, offset int64, visit func(*batch.Record)) (found bool, _ error) {
+func One(
+	ctx context.Context, client *kgo.Client, topic kadm.TopicDetail, partition int32, offset int64, visit func(*batch.Record, Outcome),
+) (found bool, _ error) {
 	if _, ok := topic.Partitions[partition]; !ok {
 		return false, nil
 	}
 	var unreadable error
 	f := fetcher{
 		broker: brokersOf(client), topic: topic, uncommitted: true,
-		visit: func(_ int32, r *batch.Record) { found = true; visit(r) },
+		visit: func(_ int32, r *batch.Record, outcome Outcome) { found = true; visit(r, outcome) },
 		skipped: func(_ int32, _ Range, why error) {
 			if !errors.Is(why, kerr.OffsetOutOfRange) && !errors.Is(why, kerr.OffsetNotAvailable) {
 				unreadable = fmt.Errorf("offset %d cannot be shown: %w", offset, why)

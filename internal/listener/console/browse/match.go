@@ -2,6 +2,7 @@ package browse
 
 import (
 	"bytes"
+	"encoding/hex"
 	"strconv"
 	"strings"
 	"unicode"
@@ -9,8 +10,26 @@ import (
 	"unicode/utf8"
 )
 
-// matcher finds a text in keys, values and headers, ignoring case. It also finds text that JSON holds as escapes.
-type matcher struct{ lower []byte }
+// matcher finds a text in keys, values and headers, ignoring case. It also finds what the console shows in place of the stored bytes:
+// JSON with other spacing or other escapes, and hex.
+type matcher struct {
+	lower []byte
+	// unescaped is lower without JSON's escapes, and compact is that without the spaces that JSON may have. The latter is nil if the
+	// text has none of JSON's punctuation.
+	unescaped, compact []byte
+	binary             []byte // nil unless the text is hex
+}
+
+func newMatcher(text string) matcher {
+	m := matcher{lower: bytes.ToLower([]byte(text)), unescaped: bytes.ToLower(unescapeJSON([]byte(text)))}
+	if bytes.ContainsAny(m.unescaped, punctuation) {
+		m.compact = compactJSON(bytes.TrimSpace(m.unescaped))
+	}
+	if decoded, err := hex.DecodeString(strings.Join(strings.Fields(text), "")); err == nil && len(decoded) > 0 {
+		m.binary = decoded
+	}
+	return m
+}
 
 func (m matcher) matches(r Decoded) bool {
 	if len(m.lower) == 0 || m.in(r.key.text()) || m.in(r.value.text()) {
@@ -25,8 +44,47 @@ func (m matcher) matches(r Decoded) bool {
 }
 
 func (m matcher) in(data []byte) bool {
-	contains := func(text []byte) bool { return bytes.Contains(bytes.ToLower(text), m.lower) }
-	return contains(data) || (bytes.IndexByte(data, '\\') >= 0 && contains(unescapeJSON(data)))
+	text := bytes.ToLower(data)
+	if bytes.Contains(text, m.lower) {
+		return true
+	}
+	hasEscapes := bytes.IndexByte(data, '\\') >= 0
+	if hasEscapes {
+		text = bytes.ToLower(unescapeJSON(data))
+	}
+	switch {
+	case hasEscapes && bytes.Contains(text, m.lower):
+		return true
+	case (hasEscapes || len(m.unescaped) != len(m.lower)) && bytes.Contains(text, m.unescaped):
+		return true
+	case m.compact != nil && beginsAsJSON(text) && bytes.Contains(compactJSON(text), m.compact):
+		return true
+	}
+	return m.binary != nil && bytes.Contains(data, m.binary) && isBinary(data)
+}
+
+const (
+	punctuation = "{}[],:"
+	spaces      = " \t\r\n"
+)
+
+func beginsAsJSON(text []byte) bool {
+	text = bytes.TrimLeft(text, spaces)
+	return len(text) > 0 && (text[0] == '{' || text[0] == '[')
+}
+
+// compactJSON drops the spaces beside punctuation. It does so within strings too, since a sought text may begin within one.
+func compactJSON(text []byte) []byte {
+	compact := make([]byte, 0, len(text))
+	for {
+		i := bytes.IndexAny(text, punctuation)
+		if i < 0 {
+			return append(compact, text...)
+		}
+		compact = append(compact, bytes.TrimRight(text[:i], spaces)...)
+		compact = append(compact, text[i])
+		text = bytes.TrimLeft(text[i+1:], spaces)
+	}
 }
 
 // unescapeJSON replaces the escapes of JSON strings wherever they are, since JSON may follow a schema id or a log prefix. Other

@@ -1,7 +1,6 @@
 package browse
 
 import (
-	"bytes"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,6 +11,27 @@ func TestSearchFindsTextThatJSONHoldsAsEscapes(t *testing.T) {
 	for text, want := range map[string]bool{
 		"zoë müller 😀": true, "http://a": true, `Zo\u00eb`: true, `C:\u0041`: true, `\u12 \q`: true, `C:\A`: false, "Muller": false,
 	} {
-		require.Equal(t, want, matcher{bytes.ToLower([]byte(text))}.in(value), text)
+		require.Equal(t, want, newMatcher(text).in(value), text)
+	}
+}
+
+func TestSearchFindsTextAsARecordsPageShowsIt(t *testing.T) {
+	const order = `{"id":7,"tags":["a b","Zo\u00eb \"Z\""],"to":{"city" : "Oslo` + "\u202e" + `"}}`
+	for _, test := range []struct {
+		value, text string
+		want        bool
+	}{
+		{order, `"id": 7`, true},
+		{order, `  "id": 7,   "tags": [     "a b",`, true},
+		{order, `"city": "Oslo\u202e"`, true},
+		{order, `Zoë \"Z\"`, true},
+		{order, `"id": 8`, false},
+		{order, `["ab"`, false},
+		{"plain,text", "plain, text", false},
+		{"\x00\xffA", "00 FF 41", true},
+		{"\x00\xffA", "ff 42", false},
+		{"A", "41", false},
+	} {
+		require.Equal(t, test.want, newMatcher(test.text).in([]byte(test.value)), test.text)
 	}
 }

@@ -15,7 +15,18 @@ type Record struct {
 	Value       *Bytes   `json:"value"`
 	Headers     []Header `json:"headers"`
 	HeaderCount int      `json:"header_count"`
+	Outcome     Outcome  `json:"transaction,omitempty"`
 }
+
+// Outcome is that of a record's transaction. It is empty for a record that consumers of committed records get.
+type Outcome string
+
+// The outcomes.
+const (
+	Aborted Outcome = "aborted"
+	// Pending means that the transaction is open, or that it lies behind an open one, where a fetch does not tell how it has ended.
+	Pending Outcome = "pending"
+)
 
 // Header is a record header for display.
 type Header struct {
@@ -37,8 +48,8 @@ type Bytes struct {
 }
 
 // Show copies about limit bytes each of a record's key, value and headers.
-func Show(partition int32, r Decoded, limit int) *Record {
-	shown := &Record{partition, r.Offset, r.Timestamp, r.key.show(limit), r.value.show(limit), []Header{}, len(r.Headers)}
+func Show(partition int32, r Decoded, outcome Outcome, limit int) *Record {
+	shown := &Record{partition, r.Offset, r.Timestamp, r.key.show(limit), r.value.show(limit), []Header{}, len(r.Headers), outcome}
 	for i := 0; i < len(r.Headers) && limit > 0; i++ {
 		h := r.Headers[i]
 		shown.Headers = append(shown.Headers, Header{show([]byte(h.Key), limit), show(h.Value, limit)})
@@ -56,10 +67,15 @@ func show(data []byte, limit int) *Bytes {
 		end++
 	}
 	b, head := &Bytes{Size: len(data), Truncated: end < len(data)}, data[:end]
-	b.Hex = !utf8.Valid(head) || bytes.ContainsFunc(head, func(r rune) bool { return r < ' ' && r != '\t' && r != '\n' && r != '\r' && r != 0x1b })
+	b.Hex = isBinary(head)
 	b.Data = string(head)
 	if b.Hex {
 		b.Data = hex.EncodeToString(head)
 	}
 	return b
+}
+
+// isBinary reports whether data is shown in hex.
+func isBinary(data []byte) bool {
+	return !utf8.Valid(data) || bytes.ContainsFunc(data, func(r rune) bool { return r < ' ' && r != '\t' && r != '\n' && r != '\r' && r != 0x1b })
 }

@@ -2,7 +2,6 @@
 package browse
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -13,8 +12,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/batch"
+	"github.com/tidemark-io/tidemark/internal/engine/group/lag"
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 )
 
@@ -46,6 +47,8 @@ type Query struct {
 	Since map[int32]int64 `json:"since"`
 	// Schemas, if set, decodes keys and values before they are searched and shown.
 	Schemas schema.Source `json:"-"`
+	// IsScheduled says that the topic may have records that are not due.
+	IsScheduled bool `json:"-"`
 }
 
 // Check returns why a query does not suit a topic.
@@ -83,6 +86,9 @@ type Result struct {
 	Rest     map[int32]Range `json:"rest"` // empty if everything was searched
 	Ends     map[int32]int64 `json:"ends"` // for Query.Since; held back by offsets that could not be read
 	Warnings []string        `json:"warnings,omitempty"`
+	// Held counts the offsets after Ends that an open transaction hides, and NotDue those that wait for their time of delivery.
+	Held   int64 `json:"held"`
+	NotDue int64 `json:"not_due"`
 }
 
 // cursor walks one partition in windows of offsets.
@@ -118,10 +124,10 @@ func Search(ctx context.Context, client *kgo.Client, topic kadm.TopicDetail, q Q
 
 func run(ctx context.Context, admin *kadm.Client, broker brokers, topic kadm.TopicDetail, q Query, maxBytes int64, emit func(Event) error) error {
 	q.Limit, q.Oldest = cmp.Or(q.Limit, defaultLimit), q.Oldest || q.Offset != nil || q.Time != nil
-	s := &search{query: q, matcher: matcher{bytes.ToLower([]byte(q.Text))}, cursors: map[int32]*cursor{}}
+	s := &search{query: q, matcher: newMatcher(q.Text), cursors: map[int32]*cursor{}}
 	s.result = Result{TopicID: topic.ID.String(), Rest: map[int32]Range{}, Ends: map[int32]int64{}}
 	s.decoder = NewDecoder(q.Schemas)
-	visit := func(partition int32, r *batch.Record) { s.visit(ctx, partition, r) }
+	visit := func(partition int32, r *batch.Record, outcome Outcome) { s.visit(ctx, partition, r, outcome) }
 	s.fetcher = fetcher{broker, topic, q.Uncommitted, visit, s.skip}
 	active := s.position(ctx, admin, topic)
 	began, reported := time.Now(), time.Time{}
@@ -220,6 +226,7 @@ func (s *search) position(ctx context.Context, admin *kadm.Client, topic kadm.To
 			return admin.ListOffsetsAfterMilli(ctx, *s.query.Time, topics...)
 		}
 	}
+	written := s.listWritten(ctx, admin, topic) // first, so that what is written meanwhile does not look hidden
 	starts, startErr := listStarts(ctx, topic.Topic)
 	ends, endErr := listEnds(ctx, topic.Topic)
 	for p := range int32(len(topic.Partitions)) {
@@ -237,6 +244,8 @@ func (s *search) position(ctx context.Context, admin *kadm.Client, topic kadm.To
 			continue
 		}
 		s.result.Ends[p] = max(end.Offset, s.query.Since[p])
+		s.result.Held += max(written[p].due-end.Offset, 0)
+		s.result.NotDue += max(written[p].all-max(written[p].due, end.Offset), 0)
 		r := Range{max(start.Offset, s.query.Since[p]), end.Offset}
 		if s.query.Offset != nil {
 			r.From = max(r.From, *s.query.Offset)
@@ -250,6 +259,42 @@ func (s *search) position(ctx context.Context, admin *kadm.Client, topic kadm.To
 		}
 	}
 	return cursors
+}
+
+// logEnds are where a partition ends without regard to transactions: before the first record that is not due, and after the last.
+type logEnds struct{ due, all int64 }
+
+// listWritten returns nothing if the search sees all records. It leaves out partitions that do not answer.
+func (s *search) listWritten(ctx context.Context, admin *kadm.Client, topic kadm.TopicDetail) map[int32]logEnds {
+	if s.query.Uncommitted && !s.query.IsScheduled {
+		return nil
+	}
+	listed, _ := admin.ListEndOffsets(ctx, topic.Topic) // the search warns of such partitions
+	ends := map[int32]logEnds{}
+	byLeader := map[int32]map[lag.Partition]int64{}
+	for p, end := range listed[topic.Topic] {
+		if end.Err != nil {
+			continue
+		}
+		ends[p] = logEnds{due: end.Offset}
+		leader := topic.Partitions[p].Leader
+		if byLeader[leader] == nil {
+			byLeader[leader] = map[lag.Partition]int64{}
+		}
+		byLeader[leader][lag.Partition{Topic: topic.Topic, Index: p}] = end.Offset
+	}
+	if !s.query.IsScheduled {
+		return ends
+	}
+	for leader, offsets := range byLeader { // only a fetch tells the high watermark
+		send := func(ctx context.Context, req *kmsg.FetchRequest) (kmsg.Response, error) {
+			return s.fetcher.broker(leader).Request(ctx, req)
+		}
+		for p, fetched := range lag.Fetch(ctx, send, kadm.TopicDetails{topic.Topic: topic}, offsets, 0) {
+			ends[p.Index] = logEnds{due: offsets[p], all: fetched.HighWatermark}
+		}
+	}
+	return ends
 }
 
 // compare orders cursors by whose turn it is.
@@ -304,7 +349,7 @@ func (s *search) advance(ctx context.Context, cursors ...*cursor) error {
 	return nil
 }
 
-func (s *search) visit(ctx context.Context, partition int32, r *batch.Record) {
+func (s *search) visit(ctx context.Context, partition int32, r *batch.Record, outcome Outcome) {
 	c, size := s.cursors[partition], len(r.Key)+len(r.Value)
 	if s.query.Oldest || c.bytes == 0 {
 		c.frontier = r.Timestamp
@@ -325,5 +370,5 @@ func (s *search) visit(ctx context.Context, partition int32, r *batch.Record) {
 		}
 		c.matches = c.matches[1:]
 	}
-	c.matches = append(c.matches, Show(partition, decoded, previewBytes))
+	c.matches = append(c.matches, Show(partition, decoded, outcome, previewBytes))
 }

@@ -28,9 +28,14 @@ declare namespace API {
   type Bytes = { data: string; hex?: boolean; size: number; truncated?: boolean; schema_id?: number; format?: string; error?: string } | null;
   interface KafkaRecord {
     partition: number; offset: number; timestamp: number; key: Bytes; value: Bytes; headers: { key: Bytes; value: Bytes }[]; header_count: number;
+    /** It is absent for a committed record. `pending` is in an open transaction, or in one behind that. */
+    transaction?: "aborted" | "pending";
   }
   interface Progress { records: number; bytes: number; total: number }
-  interface SearchResult extends Progress { topic_id: string; rest: Record<string, { from: number; to: number }>; ends: Record<string, number>; warnings?: string[] }
+  /** `held` counts the offsets after `ends` that an open transaction hides, and `not_due` those that wait for their time of delivery. */
+  interface SearchResult extends Progress {
+    topic_id: string; rest: Record<string, { from: number; to: number }>; ends: Record<string, number>; held: number; not_due: number; warnings?: string[];
+  }
   interface SearchEvent { record?: KafkaRecord; progress?: Progress; done?: SearchResult; error?: string }
 
   interface TableOptions {
@@ -62,7 +67,11 @@ declare namespace API {
   /** `more` says that rows were left out, and `shortened` that a value was cut to 1,000 bytes. With `command`, the one cell counts written rows. */
   interface Result { columns: Column[]; rows: (string | null)[][]; more: boolean; shortened: boolean; warnings?: string[]; command?: string }
   /** `removals` are what a statement drops, or of which it can delete or change all rows. `cancellable` says that its answer tells the outcome of a cancel. */
-  interface Effect { writes: boolean; cancellable: boolean; removals: { command: string; name: string }[]; dependents: Dependent[] }
+  interface Effect {
+    writes: boolean; cancellable: boolean; removals: { command: string; name: string }[]; dependents: Dependent[];
+    /** The further tables and views that CASCADE drops. */
+    cascaded: string[];
+  }
 
   interface IngestionPartition { partition: number; offset: number; end: number }
   interface Ingestion {
@@ -77,9 +86,11 @@ declare namespace API {
 
   interface Group { name: string; type: string; state: string; coordinator: number; members: number; topics: string[]; lag: number }
   interface Member { id: string; client: string; host: string; partitions: number; lag: number }
-  interface Position { topic: string; partition: number; committed: number; end: number; lag: number; member: string }
+  /** `member` is empty unless `readers` is 1. In a share group, several members read a partition. */
+  interface Position { topic: string; partition: number; committed: number; end: number; lag: number; member: string; readers: number }
   interface GroupDetail { group: Group; members: Member[]; partitions: Position[]; lag: Lag[]; now: number; may: { reset: boolean; delete: boolean } }
-  interface Move { partition: number; from: number; to: number; end: number }
+  /** `skips` and `repeats` are absent while a share group's coordinator runs release 0.11.0. */
+  interface Move { partition: number; from: number; to: number; end: number; skips?: number; repeats?: number }
   interface Transaction { id: string; state: string; producer: number; epoch: number; partitions: string[]; age_ms: number; timeout_ms: number }
   /** The schema registry's documents. */
   interface Reference { name: string; subject: string; version: number }
@@ -87,7 +98,7 @@ declare namespace API {
   interface PlainView { name: string; written: string; sources: string[] | null }
   interface ViewPlan { kind: string; reason: string; scans: boolean; sources: string[]; key?: string[]; notes?: string[] }
   interface View { name: string; query: string; written?: string; plan: ViewPlan; state: string; reason?: string; node: number; lag?: number; round_ms?: number; next?: View }
-  interface ViewVerification { rows: number; missing: number; extra: number; examples?: string[]; unchecked?: string }
+  interface ViewVerification { rows: number; missing: number; extra: number; examples?: string[]; unchecked?: string; outdated?: string }
   interface CaptureProblem { text: string; sql?: string }
   interface CapturedTable {
     name: string; source: string; state: string; reason?: string; read_rows: number; estimated_rows: number; left_out?: string[];
@@ -140,6 +151,8 @@ declare namespace API {
     "POST ingestion/rebuild": Rebuild;
     "POST ingestion/rebuild/check": RebuildCheck;
     "GET table/rows": Rows;
+    /** With `check=true`; otherwise the answer is the file. */
+    "GET table/download": {};
     "POST sql": Result;
     "POST sql/check": Effect;
     "POST sql/cancel": { found: boolean };
@@ -152,6 +165,7 @@ declare namespace API {
     "POST ingestion/pause": Ingestion;
     "POST ingestion/resume": Ingestion;
     "POST ingestion/replay": Ingestion;
+    "POST ingestion/accept": Ingestion;
     "PATCH ingestion": Ingestion;
     "DELETE ingestion": object;
     "GET groups": { groups: Group[] };

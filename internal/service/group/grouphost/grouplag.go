@@ -55,6 +55,7 @@ func (h *Host) States() []observe.GroupState {
 			Name: a.name, State: a.state, Members: len(described.Members), Rebalances: described.Rebalances,
 		})
 	}
+	commits = h.withUncommitted(commits)
 	h.measure(ctx, commits)
 	for _, c := range commits {
 		if c.Lag >= 0 {
@@ -109,6 +110,36 @@ func appendCommits(commits []*commit, group int, topics []coordinator.FetchedTop
 		for _, p := range t.Partitions {
 			if p.Err == nil && p.Offset >= 0 {
 				commits = append(commits, newCommit(group, t.Topic, p.Partition, p.Offset))
+			}
+		}
+	}
+	return commits
+}
+
+// withUncommitted adds the other partitions of the topics in which a group has a commit. All their records are lag.
+func (h *Host) withUncommitted(commits []*commit) []*commit {
+	type groupTopic struct {
+		group int
+		topic string
+	}
+	committed := map[groupTopic]map[int32]bool{}
+	var order []groupTopic
+	for _, c := range commits {
+		key := groupTopic{c.group, c.Topic}
+		if committed[key] == nil {
+			committed[key] = map[int32]bool{}
+			order = append(order, key)
+		}
+		committed[key][c.Index] = true
+	}
+	for _, key := range order {
+		topic, exists := h.config.Topics().ByName(key.topic)
+		if !exists {
+			continue
+		}
+		for index := range int32(len(topic.Partitions)) {
+			if !committed[key][index] {
+				commits = append(commits, newCommit(key.group, key.topic, index, -1))
 			}
 		}
 	}

@@ -50,6 +50,7 @@ class ViewVerification:
     extra: int  # rows that only the view has
     examples: list[str]  # the first of those, unless the view is unchecked
     unchecked: str  # unless empty, why rows may differ although the view is right
+    outdated: str = ""  # unless empty, why the view lacks later changes of its sources and is not catching up
 
 
 class Views:
@@ -119,7 +120,7 @@ class Views:
         """Compares every row with the query, as of the last round. Writes and rounds go on meanwhile."""
         found = self._connection.action_once("verify_view", _DAY_SECONDS, name=name)
         examples, unchecked = found.get("examples", []), found.get("unchecked", "")
-        return ViewVerification(found["rows"], found["missing"], found["extra"], examples, unchecked)
+        return ViewVerification(found["rows"], found["missing"], found["extra"], examples, unchecked, found.get("outdated", ""))
 
     def pause(self, name: str) -> View:
         return _view_of(self._connection.action("pause_view", name=name))

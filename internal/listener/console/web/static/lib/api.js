@@ -36,15 +36,20 @@ let refusedLogin;
 let pendingChanges = 0;
 addEventListener("beforeunload", (event) => pendingChanges > 0 && event.preventDefault());
 
+/** Makes the browser ask before it closes the page, until a change is settled. @template T @param {Promise<T>} change */
+export function awaited(change) {
+  pendingChanges++;
+  return change.finally(() => pendingChanges--);
+}
+
 /** @param {string} method @param {string} url @param {object} [body] @param {AbortSignal} [signal] only for a request that changes nothing */
 async function request(method, url, body, signal) {
   if (refusedLogin) throw refusedLogin;
   const isChange = method !== "GET" && !signal && !new URL(url).pathname.endsWith("/check");
   const silence = `The server does not answer.${isChange ? " The change may have been made all the same, so check before you repeat it." : ""}`;
   const headers = { "Content-Type": "application/json" };
-  pendingChanges += Number(isChange);
-  const response = await fetch(url, { method, headers, body: JSON.stringify(body), signal }).catch(() => undefined);
-  pendingChanges -= Number(isChange);
+  const sent = fetch(url, { method, headers, body: JSON.stringify(body), signal }).catch(() => undefined);
+  const response = await (isChange ? awaited(sent) : sent);
   if (response?.ok) return response;
   if (!response || [502, 504].includes(response.status)) throw new APIError(0, silence); // those two come from a proxy
   const refusal = response.headers.get("Content-Type")?.endsWith("json") ? await response.json() : { error: await response.text() };

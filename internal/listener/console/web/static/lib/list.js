@@ -1,4 +1,4 @@
-import { fill, h } from "./dom.js";
+import { controls, fill, h } from "./dom.js";
 import { count, visible } from "./format.js";
 import { button, spaced } from "./widgets.js";
 
@@ -31,7 +31,11 @@ export class List {
   #text = "";
   #sorted = -1;
   #direction = 1;
-  #table = h("table");
+  #head = h("thead");
+  #body = h("tbody");
+  #table = h("table", {}, this.#head, this.#body);
+  /** The markup with which each row was drawn. @type {WeakMap<Element, string>} */
+  #drawn = new WeakMap();
   #footer = h("div", "row soft");
   element = h("div", "stack", h("div", "scroll", this.#table), this.#footer);
 
@@ -76,6 +80,27 @@ export class List {
       value ? button(visible(title), sort, "plain") : visible(title), note && h("small", {}, note));
   };
 
+  /**
+   * Leaves the rows that have not changed in place, so that the focus, a click under way and open details stay with them.
+   * @param {Element} section @param {Element[]} rows
+   */
+  #update(section, rows) {
+    const focused = controls(section).find((c) => c === document.activeElement);
+    const old = Map.groupBy(section.children, (row) => this.#drawn.get(row));
+    const wanted = rows.map((row) => {
+      const markup = row.outerHTML;
+      this.#drawn.set(row, markup);
+      return old.get(markup)?.shift() ?? row;
+    });
+    for (const stale of [...old.values()].flat()) stale.remove();
+    let next = section.firstElementChild;
+    for (const row of wanted) {
+      if (row === next) next = row.nextElementSibling;
+      else section.insertBefore(row, next);
+    }
+    if (focused && focused !== document.activeElement) controls(section).find((c) => c.outerHTML === focused.outerHTML)?.focus({ preventScroll: true });
+  }
+
   #draw() {
     const rows = this.matching;
     const key = this.columns[this.#sorted]?.value;
@@ -85,7 +110,8 @@ export class List {
       return typeof content === "string" ? h("td", { className, title: content.length > 40 ? content : "" }, spaced(content)) : h("td", className, content);
     })));
     const none = h("tr", {}, h("td", { className: "empty", colSpan: this.columns.length }, this.rows.length ? "Nothing matches the filter." : this.empty));
-    fill(this.#table, h("thead", {}, h("tr", {}, this.columns.map(this.#header))), h("tbody", {}, body.length ? body : none));
+    this.#update(this.#head, [h("tr", {}, this.columns.map(this.#header))]);
+    this.#update(this.#body, body.length ? body : [none]);
     const more = button("Show more", () => {
       this.limit *= 4;
       this.#draw();

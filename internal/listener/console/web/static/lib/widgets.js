@@ -1,3 +1,4 @@
+import { withButtons } from "./commands.js";
 import { fill, h } from "./dom.js";
 import { message, visible } from "./format.js";
 
@@ -8,7 +9,7 @@ import { message, visible } from "./format.js";
 export const badge = (tone, text) => h("span", `badge ${tone}`, text);
 
 /** @param {Tone} tone @param {string} text */
-export const notice = (tone, text) => h("p", `notice ${tone}`, visible(text));
+export const notice = (tone, text) => h("p", `notice ${tone}`, withButtons(text));
 
 /** Text for one line, with a mark on all white space but single spaces within it. @param {string} text @param {boolean} [isPart] of a longer text */
 export function spaced(text, isPart = false) {
@@ -64,9 +65,9 @@ export function toast(text) {
   setTimeout(() => element.remove(), 5000);
 }
 
-/** Reports a problem until the user dismisses it. @param {"error" | "warning"} tone @param {string} text */
-export function alarm(tone, text) {
-  const element = h("div", { className: `notice row ${tone}`, role: "alert" }, h("span", "grow", visible(text)));
+/** Reports something on every page, until the user dismisses it. @param {Tone} tone @param {string} text @param {Child} [detail] */
+export function alarm(tone, text, detail) {
+  const element = h("div", { className: `notice row ${tone}`, role: "alert" }, h("div", "grow", withButtons(text), detail));
   element.append(button("Dismiss", () => element.remove()));
   toasts.append(element);
 }
@@ -76,17 +77,30 @@ const isRepeated = (event) => event.detail > 1;
 
 /**
  * A button that runs its action once for a click or double click, is disabled meanwhile, and reports a failure.
- * @param {string} label @param {() => Promise<unknown>} action @param {string} [className]
+ * @param {string} label @param {(event: MouseEvent) => Promise<unknown>} action @param {string} [className]
  */
 export function actionButton(label, action, className = "") {
   const element = h("button", { type: "button", className }, label);
   element.onclick = async (event) => {
     if (isRepeated(event) || element.ariaDisabled) return;
     element.ariaDisabled = "true"; // unlike disabled, this keeps the focus
-    await action().catch((error) => alarm("error", `${label} failed: ${message(error)}`));
+    await action(event).catch((error) => alarm("error", `${label} failed: ${message(error)}`));
     element.ariaDisabled = null;
   };
   return element;
+}
+
+/**
+ * A link to a file. A browser would save the server's refusal as that file, so check is awaited first.
+ * @param {string} label @param {string} href @param {() => Promise<unknown>} check @param {string} [className]
+ */
+export function downloadLink(label, href, check, className = "") {
+  const onclick = (/** @type {MouseEvent} */ event) => {
+    event.preventDefault();
+    if (isRepeated(event)) return;
+    check().then(() => h("a", { href, download: "" }).click(), (error) => alarm("error", `${label} failed: ${message(error)}`));
+  };
+  return h("a", { className, href, download: "", onclick }, label);
 }
 
 /**

@@ -29,11 +29,15 @@ export async function groups(view) {
   return [heading("Groups", view.filter("Filter groups", list.filter)), list.element];
 }
 
-/** Partitions that have records but no commit, and so are missing from the lag. @param {API.GroupDetail & {warnings?: string[]}} detail @returns {string[]} */
+/** What the lag means in partitions that have records but no commit. @param {API.GroupDetail & {warnings?: string[]}} detail @returns {string[]} */
 function uncommitted({ partitions, warnings }) {
-  const n = partitions.filter((p) => p.committed < 0 && p.lag < 0 && p.end > 0).length;
-  if (!n || warnings) return [];
-  return [`The lag of ${plural(n, "partition")} is unknown: the group has committed no offset there. Its consumers may be stuck, may not commit, or may have started at the end.`];
+  const without = warnings ? [] : partitions.filter((p) => p.committed < 0 && p.end > 0);
+  const unknown = without.filter((p) => p.lag < 0).length, whole = without.filter((p) => p.lag > 0).length;
+  const causes = "Its consumers may be stuck, may not commit, or may have started at the end.";
+  return [
+    unknown ? `The lag of ${plural(unknown, "partition")} is unknown: the group has committed no offset there. ${causes}` : "",
+    whole ? `The group has committed no offset in ${plural(whole, "partition")}, so all records there count as lag. ${causes}` : "",
+  ].filter(Boolean);
 }
 
 /** What the figures say about why a group is behind. @param {API.GroupDetail} detail @returns {string[]} */
@@ -42,7 +46,7 @@ function findings({ group: g, members, partitions, lag, now }) {
   if (!g.members) return [`The group is ${plural(g.lag, "record")} behind and has no members.`];
   if (g.state !== "Stable") return ["The group is rebalancing. Partitions that change owner are not read until it ends."];
   const found = [], noticeable = 1000;
-  const unowned = partitions.filter((p) => p.lag > 0 && !p.member).length, idle = members.filter((m) => !m.partitions).length;
+  const unowned = partitions.filter((p) => p.lag > 0 && !p.readers).length, idle = members.filter((m) => !m.partitions).length;
   const hot = partitions.length > 2 && partitions.find((p) => p.lag > Math.max(noticeable, 0.7 * g.lag));
   const recent = lag.filter((p) => p.time > now - 3e5), first = recent[0];
   if (unowned) found.push(`No member is assigned to ${plural(unowned, "partition")} with lag.`);
@@ -82,7 +86,7 @@ export async function group(view) {
   const partitions = new List("Partitions", "The group has no committed offsets.", [
     { title: "Topic", value: (p) => p.topic, cell: (p) => link("topic", p.topic) },
     numeric("Partition", (p) => p.partition, offset),
-    { title: "Member", value: (p) => p.member || "–" },
+    { title: "Member", value: (p) => (p.readers > 1 ? plural(p.readers, "member") : p.member || "–") },
     { title: "Committed", value: (p) => p.committed, cell: next, className: "number" },
     numeric("End", (p) => p.end, offset),
     numeric("Lag", (p) => p.lag),

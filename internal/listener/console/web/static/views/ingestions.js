@@ -4,7 +4,7 @@ import { count, offset } from "../lib/format.js";
 import { List, numeric } from "../lib/list.js";
 import { callButton, deleteButton, offer, pauseButton, stateBadge, trackChanges } from "../lib/manage.js";
 import { go, href, link } from "../lib/view.js";
-import { actionButton, badge, button, check, checkButton, dialog, facts, field, heading, items, notice, select } from "../lib/widgets.js";
+import { actionButton, badge, button, check, checkButton, dialog, facts, field, heading, items, notice, select, toast } from "../lib/widgets.js";
 import { watchRebuild } from "./rebuild.js";
 
 /** @import { View } from "../lib/view.js" */
@@ -131,6 +131,21 @@ async function alterIngestion(name) {
     field("Columns from the record's key", keyColumns), ...chosen.fields);
 }
 
+/** @param {API.Ingestion} i */
+const hasAcceptableWarning = (i) => Boolean(i.unresolved || i.warning?.includes("'tidemark ingest accept "));
+
+/** @param {string} name */
+function acceptDifferences(name) {
+  const submit = async () => {
+    await call("POST ingestion/accept", { name }, {});
+    toast(`Reads no longer warn of what ${name} has left out so far`);
+    go();
+  };
+  dialog({ title: `Accept the table of ${name} as it is`, action: "Accept", submit },
+    h("p", {}, "Reads stop warning that the table lacks records, or may differ from its source. A later error begins a new warning."),
+    h("p", {}, "Rejected records stay in the errors table, and a replay can still store them."));
+}
+
 /** @returns {List<API.Ingestion>} */
 function ingestionList() {
   return new List("Ingestions", "An ingestion fills a table from a topic. There are none yet.", [
@@ -177,6 +192,7 @@ export async function ingestion(view) {
     const changes = [
       pauseButton("ingestion", name, i.state), Boolean(i.skippable) && callButton("Skip the record", "POST ingestion/resume", name, { skip: true }),
       actionButton("Settings", () => alterIngestion(name)), errors > 0 && callButton("Replay errors", "POST ingestion/replay", name),
+      hasAcceptableWarning(i) && button("Accept", () => acceptDifferences(name)),
     ];
     offer(actions, ...(i.may.change ? changes : []),
       i.may.delete && deleteButton("ingestion", name, "Its position in the topic is lost. The topic and the table stay."));

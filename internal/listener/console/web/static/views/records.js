@@ -1,10 +1,10 @@
-import { apiURL, hasStatus, search } from "../lib/api.js";
+import { apiURL, call, hasStatus, search } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { count, message, plural, size, time } from "../lib/format.js";
 import { List } from "../lib/list.js";
 import { payload, preview } from "../lib/payload.js";
 import { go, href, link } from "../lib/view.js";
-import { badge, button, check, facts, field, form, heading, notice, optionalNumber, partitionSelect, select } from "../lib/widgets.js";
+import { badge, button, check, downloadLink, facts, field, form, heading, notice, optionalNumber, partitionSelect, select } from "../lib/widgets.js";
 
 /** @import { View } from "../lib/view.js" */
 
@@ -44,13 +44,28 @@ function searchForm(view, partitions) {
   return { element, query, live };
 }
 
+const outcomes = {
+  aborted: "Its transaction was aborted, so consumers of committed records never get it.",
+  pending: "Its transaction is open, or waits behind an open one, so consumers of committed records do not get it yet.",
+};
+
+/** @param {API.KafkaRecord} r */
+const outcomeBadge = ({ transaction }) =>
+  transaction && [Object.assign(badge(transaction === "aborted" ? "error" : "warning", transaction), { title: outcomes[transaction] }), " "];
+
+/** Says which records a search cannot see yet, or nothing. @param {API.SearchResult} done */
+const hidden = ({ held, not_due: notDue }) => [
+  held > 0 && `An open transaction holds back up to ${plural(held, "newer record")}, which “Uncommitted” shows.`,
+  notDue > 0 && `Up to ${plural(notDue, "newer record")} cannot be shown before the time of delivery.`,
+].filter(Boolean).join(" ");
+
 /** @param {string} name @param {string} sought @returns {List<API.KafkaRecord>} */
 const recordList = (name, sought) => new List("Records", "Searching…", [
   { title: "Time", cell: (r) => h("a", { href: href("record", { name, partition: r.partition, offset: r.offset }) }, time(r.timestamp)) },
   { title: "Partition", cell: (r) => r.partition, className: "number partition" },
   { title: "Offset", cell: (r) => r.offset, className: "number offset" },
   { title: "Key", cell: (r) => preview(r.key, sought), className: "key" },
-  { title: "Value", cell: (r) => (r.value ? preview(r.value, sought) : badge("warning", "tombstone")), className: "wide" },
+  { title: "Value", cell: (r) => [...outcomeBadge(r) || [], r.value ? preview(r.value, sought) : badge("warning", "tombstone")], className: "wide" },
   { title: "Headers", cell: (r) => r.header_count || "", className: "number minor" },
   { title: "Size", cell: (r) => r.value && size(r.value.size), className: "number minor" },
 ], Infinity);
@@ -74,16 +89,17 @@ export function browser(view, partitions) {
         const progress = events.findLast((event) => event.progress)?.progress;
         if (!progress) return;
         bar.value = progress.records / progress.total;
-        fill(scanned, `Searched ${count(progress.records)} of ${plural(progress.total, "record")} (${size(progress.bytes)})`);
+        fill(scanned, `Searched ${count(progress.records)} of up to ${plural(progress.total, "record")} (${size(progress.bytes)})`);
       });
       const left = Object.values(done.rest).reduce((sum, range) => sum + range.to - range.from, 0);
+      const caveat = hidden(done), isAll = !left && !caveat && !done.warnings;
       view.warn(rest, done.warnings);
-      list.empty = query.text ? `No match${left ? " so far" : ""}.` : "There are no records here.";
+      list.empty = query.text ? `No match${left || caveat ? " so far" : ""}.` : `There are no records ${caveat ? "to show yet" : "here"}.`;
       fill(status, plural(list.rows.length, query.text ? "matching record" : "record"),
-        left ? ` · ${count(left)} more to ${query.text ? "search" : "read"}` : " · that is all");
+        left > 0 && ` · up to ${count(left)} more to ${query.text ? "search" : "read"}`, isAll && " · that is all", caveat && ` · ${caveat}`);
       fill(footer, left > 0 && !live && h("button", {}, query.text ? "Search further" : "Load more"));
       footer.onclick = (event) => event.target !== footer && load(done.rest);
-      if (view.isStill(done.topic_id) && live) tail(done.ends);
+      if (view.isStill(done.topic_id) && live) tail(done);
     } catch (error) {
       list.empty = "The search did not finish.";
       fill(status, cancel.signal.aborted ? "Cancelled." : notice("error", message(error)));
@@ -93,16 +109,21 @@ export function browser(view, partitions) {
     list.show(list.rows);
   }
 
-  /** @param {API.SearchResult["ends"]} since */
-  function tail(since) {
+  /** @param {API.SearchResult} latest */
+  function tail(latest) {
     let shown = "", denied = false, hasGap = false;
     /** @param {import("../lib/widgets.js").Tone} tone @param {string} state @param {string} text */
     const show = (tone, state, text) => {
       if (shown !== text) fill(status, badge(tone, state), text);
       shown = text;
     };
-    const showLive = () => (hasGap ? show("warning", "live", "Records arrived faster than they can be shown; some were passed over.")
-      : show("good", "live", "New records appear at the top."));
+    const showLive = () => {
+      const caveats = `${hasGap ? "Records arrived faster than they can be shown; some were passed over." : ""} ${hidden(latest)}`.trim();
+      show(caveats ? "warning" : "good", "live", caveats || "New records appear at the top.");
+    };
+    // New rows would move the link away from under the pointer.
+    const isAimedAt = () => list.element.querySelector("td:first-child:hover > a, a:focus") !== null;
+    const showPaused = () => show("warning", "paused", "It goes on when the pointer and the focus leave the records' links.");
     /** @param {unknown} error @returns {never} */
     const fail = (error) => {
       denied = hasStatus(error, 401, 403);
@@ -112,11 +133,13 @@ export function browser(view, partitions) {
     };
     const refresh = async () => {
       if (denied) return;
+      if (isAimedAt()) return showPaused();
       /** @type {API.KafkaRecord[]} */
       const fresh = [];
-      const done = await search(view.name, { ...query, since, limit: liveRows }, view.signal, (events) => fresh.push(...recordsOf(events))).catch(fail);
+      const done = await search(view.name, { ...query, since: latest.ends, limit: liveRows }, view.signal, (events) => fresh.push(...recordsOf(events))).catch(fail);
       if (!view.isStill(done.topic_id)) return show("error", "stopped", "The topic was deleted and created again.");
-      since = done.ends;
+      if (isAimedAt()) return showPaused(); // these records are fetched again
+      latest = done;
       view.warn(tail, done.warnings);
       // After a failed fetch a partition is read again from its old end, which can repeat records.
       const unseen = fresh.filter((r) => !list.rows.some((old) => old.partition === r.partition && old.offset === r.offset));
@@ -140,7 +163,7 @@ export async function record(view) {
   const part = (title, bytes, absent) => h("section", { className: "card stack", ariaLabel: title },
     h("div", "row", h("h2", "grow", title), bytes ? [
       h("span", "soft", (bytes.schema_id ? `${bytes.format}, schema ${bytes.schema_id}, ` : "") + size(bytes.size)),
-      h("a", { href: apiURL("topic/record", { ...where, download: title.toLowerCase() }), download: "" }, "Download"),
+      downloadLink("Download", apiURL("topic/record", { ...where, download: title.toLowerCase() }), () => call("GET topic/record", where)),
     ] : absent),
     bytes?.error ? notice("warning", `Not decoded: ${bytes.error}`) : null,
     bytes?.truncated && notice("warning", "Only the beginning is shown. The download has all of it."),
@@ -153,6 +176,7 @@ export async function record(view) {
   const context = href("topic", { name: view.name, partition: r.partition, from: "offset", at: Math.max(0, r.offset - 10) });
   return [
     heading("Record", h("a", { className: "button", href: context }, "Surrounding records")),
+    r.transaction && notice("warning", outcomes[r.transaction]),
     facts({ Topic: link("topic", view.name), Partition: r.partition, Offset: r.offset, Time: time(r.timestamp) }),
     part("Key", r.key, preview(null)),
     part("Value", r.value, badge("warning", "tombstone")),

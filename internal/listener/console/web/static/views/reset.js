@@ -6,9 +6,10 @@ import { go } from "../lib/view.js";
 import { dialog, field, notice, optionalNumber, select, toast } from "../lib/widgets.js";
 
 /** @param {API.Move} move */
-function effect({ from, to }) {
-  if (from < 0 || from === to) return from < 0 ? "first commit" : "none";
-  return to > from ? `skips ${plural(to - from, "record")}` : `repeats ${plural(from - to, "record")}`;
+function effect({ from, skips, repeats }) {
+  if (skips === undefined || repeats === undefined) return "delivers all later records, even finished ones";
+  const parts = [from < 0 && "first commit", skips > 0 && `skips ${plural(skips, "record")}`, repeats > 0 && `repeats ${plural(repeats, "record")}`];
+  return parts.filter(Boolean).join(", ") || "none";
 }
 
 /** Shows the moves, and applies exactly those. @param {API.Group} group @param {string} topic @param {API.Move[]} moves */
@@ -27,7 +28,8 @@ function confirmReset({ name, members }, topic, moves) {
     go();
   };
   dialog({ title: `Reset ${name} in ${topic}`, action: "Reset", confirm: name, submit },
-    members > 0 && notice("warning", `Stop the group's ${plural(members, "member")} first.`), list.show(moves));
+    members > 0 && notice("warning", `Stop the group's ${plural(members, "member")} first.`), list.show(moves),
+    h("p", "soft", "The numbers include transaction markers and the gaps of compaction."));
 }
 
 /** @param {API.Group} group */

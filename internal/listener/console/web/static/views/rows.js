@@ -1,11 +1,11 @@
-import { apiURL, hasStatus } from "../lib/api.js";
+import { apiURL, call, hasStatus } from "../lib/api.js";
 import { valueCell } from "../lib/cells.js";
 import { fill, h } from "../lib/dom.js";
 import { count, message } from "../lib/format.js";
 import { List } from "../lib/list.js";
 import { isNumber } from "../lib/values.js";
 import { go } from "../lib/view.js";
-import { badge, button, check, field, form, notice, select } from "../lib/widgets.js";
+import { badge, button, check, downloadLink, field, form, notice, select } from "../lib/widgets.js";
 
 /** @import { View } from "../lib/view.js" */
 
@@ -78,8 +78,10 @@ export async function rowsTab(view, t) {
   const changes = view.param("tab") === "changelog", key = changes ? undefined : t.options.primary_key;
   const filter = view.param("filter") || null;
   const selection = { name: t.name, column: view.params.getAll("column"), key: view.params.getAll("key"), changes: changes ? "true" : null, filter };
-  const download = (/** @type {string} */ format) =>
-    h("a", { className: "button", href: apiURL("table/download", { ...selection, format: format.toLowerCase() }), download: "" }, `Download ${format}`);
+  const download = (/** @type {string} */ format) => {
+    const query = { ...selection, format: format.toLowerCase() };
+    return downloadLink(`Download ${format}`, apiURL("table/download", query), () => call("GET table/download", { ...query, check: "true" }), "button");
+  };
   const content = h("div", "stack");
   let shown = "", tookMs = 0;
   const refresh = async () => {

@@ -1,6 +1,6 @@
 // Runs the SQL page's statements, one at a time. A write goes on if the user leaves, so the elements here outlast a visit.
 
-import { call, resultFile } from "../lib/api.js";
+import { awaited, call, resultFile } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { message, visible } from "../lib/format.js";
 import { dependentList } from "../lib/manage.js";
@@ -47,6 +47,8 @@ async function perform(label, work) {
   fill(status, wasCancelled && "Cancelled.");
 }
 
+const hasLeft = () => visit.view.signal.aborted;
+
 /** Leaving the page ends a request that only reads. @param {AbortSignal} signal */
 const whileHere = (signal) => AbortSignal.any([signal, visit.view.signal]);
 
@@ -62,10 +64,12 @@ const showResult = (result, statement, began, save) =>
   fill(output, warningsOf(result), resultView(result, statement, Math.round(performance.now() - began), save));
 
 /** Reports whether the user wants a statement that removes data. @param {API.Effect} effect @returns {Promise<boolean>} */
-const isConfirmed = ({ removals, dependents }) => new Promise((resolve) => {
+const isConfirmed = ({ removals, cascaded, dependents }) => new Promise((resolve) => {
   const consequences = removals.map(({ command, name }) =>
     notice("error", `${command} ${command.startsWith("DROP") ? "removes" : "can affect every row of"} ${name}. This cannot be undone.`));
-  dialog({ title: "Run this statement?", action: "Run", confirm: removals[0].name, submit: async () => resolve(true) }, ...consequences, dependentList(dependents))
+  const alsoDropped = cascaded.length > 0 && h("div", "notice error", "CASCADE also drops these:", h("ul", {}, cascaded.map((name) => h("li", {}, visible(name)))));
+  const submit = async () => resolve(true);
+  dialog({ title: "Run this statement?", action: "Run", confirm: removals[0].name, submit }, ...consequences, alsoDropped, dependentList(dependents))
     .addEventListener("close", () => resolve(false));
 });
 
@@ -90,27 +94,49 @@ async function write(statement, cancellable, signal) {
     const result = await call("POST sql", { id }, { statement });
     showResult(result, statement, began); // without a download, which would have to run it again
     if (signal.aborted) fill(problem, notice("warning", "The cancel came too late: the statement has taken effect."));
-    if (!output.isConnected) toast(writeSummary(result));
+    if (hasLeft()) toast(writeSummary(result));
   } catch (error) {
     showFailure(error);
-    if (!output.isConnected) alarm("error", `The statement failed: ${message(error)}`);
+    if (hasLeft()) alarm("error", `The statement failed: ${message(error)}`);
   }
   isRunning = false;
   visit.afterWrite().catch(() => {}); // the page's next refresh reports that
 }
 
-const run = actionButton("Run", () => perform("Running…", async (signal) => {
-  const statement = visit.statement(), began = performance.now(), reading = whileHere(signal);
+/** @param {string} why */
+function showNotRun(why) {
+  fill(output, h("p", "soft", "The statement was not run."));
+  if (hasLeft()) alarm("warning", `The statement was not run: ${why}`);
+}
+
+/** A key has no double click, so this long after a write's start the same statement counts as one. */
+const doublePressMs = 1000;
+let latestWrite = { statement: "", pressed: 0 };
+
+/** @param {string} statement @param {AbortSignal} signal */
+async function runStatement(statement, signal) {
+  const began = performance.now(), pressed = Date.now(), reading = whileHere(signal);
   fill(output);
-  const effect = await call("POST sql/check", {}, { statement }, reading);
+  // Leaving must not end the check, or a write would be dropped.
+  const effect = await awaited(call("POST sql/check", {}, { statement }, signal)).catch((error) => {
+    showNotRun(message(error));
+    throw error;
+  });
   if (!effect.writes) return showResult(await call("POST sql", {}, { statement }, reading), statement, began, (format) => download(statement, format));
   if (effect.removals.length > 0) {
     fill(status);
     cancel.hidden = true;
-    if (!(await isConfirmed(effect))) return fill(output, h("p", "soft", "The statement was not run."));
+    if (hasLeft() || !(await isConfirmed(effect))) return showNotRun("it needs your confirmation on the SQL page.");
   }
+  latestWrite = { statement, pressed };
   await write(statement, effect.cancellable, signal);
-}), "primary");
+}
+
+const run = actionButton("Run", async (event) => {
+  const statement = visit.statement(), isByKey = event.detail === 0;
+  if (isByKey && statement === latestWrite.statement && Math.abs(Date.now() - latestWrite.pressed) < doublePressMs) return;
+  await perform("Running…", (signal) => runStatement(statement, signal));
+}, "primary");
 
 /**
  * Returns the elements for a visit of the page.

@@ -1,12 +1,12 @@
 import { call } from "../lib/api.js";
-import { fill, h } from "../lib/dom.js";
+import { h } from "../lib/dom.js";
 import { time } from "../lib/format.js";
 import { List } from "../lib/list.js";
-import { badge, button, dialog, field, heading, items, notice, select, snippet, toast } from "../lib/widgets.js";
+import { alarm, badge, button, dialog, field, heading, items, notice, select, snippet, toast } from "../lib/widgets.js";
 
 const dayMs = 864e5;
 
-/** @param {(token: API.Token) => Promise<unknown>} created */
+/** @param {(token: API.Token) => void} created */
 function createToken(created) {
   const name = h("input", { required: true, spellcheck: false, autocomplete: "off" });
   const names = h("input", { required: true, spellcheck: false, placeholder: "clicks, orders" });
@@ -26,12 +26,12 @@ function createToken(created) {
     field("The webhook's signing secret", secret), field("Expires in days", days));
 }
 
-/** @param {string} name @param {() => Promise<unknown>} revoked */
+/** @param {string} name @param {() => void} revoked */
 function revokeToken(name, revoked) {
   const submit = async () => {
     await call("DELETE token", { name, confirm: name });
     toast(`Revoked ${name}`);
-    await revoked();
+    revoked();
   };
   dialog({ title: `Revoke ${name}`, action: "Revoke", confirm: name, submit }, notice("warning", "Whatever uses the token stops working at once."));
 }
@@ -51,11 +51,14 @@ function refusalsOf({ refusals }) {
 /** @param {import("../lib/view.js").View} view */
 export async function tokens(view) {
   const latest = h("div", "stack");
-  /** @param {API.Token} [created] its secret is shown until the next change */
-  const refresh = async (created) => {
-    fill(latest, created?.secret ? [notice("good", `Copy the token ${created.name} now. It cannot be shown again.`), snippet(created.secret)] : []);
-    list.show((await view.load("GET tokens")).tokens);
+  /** The change is made whether or not the list can be loaded, so its next refresh reports a failure. @param {API.Token} [created] */
+  const changed = (created) => {
+    const advice = `Copy the token ${created?.name} now. It cannot be shown again.`, secret = created?.secret && snippet(created.secret);
+    if (secret && view.signal.aborted) alarm("good", advice, secret);
+    else if (secret) latest.append(notice("good", advice), secret);
+    view.load("GET tokens").then(show, () => {});
   };
+  const show = (/** @type {API.Answers["GET tokens"]} */ { tokens }) => list.show(tokens);
   /** @type {List<API.Token>} */
   const list = new List("Tokens", "A token lets an application send events or read tables. There are none yet.", [
     { title: "Name", value: (t) => t.name },
@@ -70,10 +73,10 @@ export async function tokens(view) {
     {
       title: "",
       className: "number",
-      cell: ({ name }) => Object.assign(button("Revoke", () => revokeToken(name, refresh), "plain accent"), { ariaLabel: `Revoke ${name}` }),
+      cell: ({ name }) => Object.assign(button("Revoke", () => revokeToken(name, () => changed()), "plain accent"), { ariaLabel: `Revoke ${name}` }),
     },
   ]);
-  await refresh();
-  const { may } = view.session, create = (may.read || may.write) && button("Create token", () => createToken(refresh), "primary");
+  await view.watch("GET tokens", show);
+  const { may } = view.session, create = (may.read || may.write) && button("Create token", () => createToken(changed), "primary");
   return [heading("Tokens", view.filter("Filter tokens", list.filter), create), latest, list.element];
 }

@@ -29,7 +29,7 @@ export async function topics(view) {
     { title: "State", value: (t) => -t.offline - t.under_replicated, cell: health },
     numeric("Partitions", (t) => t.partitions),
     numeric("Replicas", (t) => t.replicas),
-    numeric("Records", (t) => t.records),
+    numeric("Offsets", (t) => t.records),
     numeric("On disk", (t) => t.bytes, size),
     numeric("Object store", (t) => t.tiered_bytes, sizeIfAny),
   ]);
@@ -90,14 +90,15 @@ export async function topic(view) {
     { title: "Replicas", cell: (p) => p.replicas.flatMap((id) => [p.in_sync.includes(id) ? badge("soft", `${id}`) : badge("warning", `${id} behind`), " "]) },
     numeric("Start", (p) => p.start, offset),
     numeric("End", (p) => p.end, offset),
-    numeric("Records", (p) => p.end - p.start),
+    numeric("Offsets", (p) => p.end - p.start),
     numeric("On disk", (p) => p.bytes, size),
     numeric("Object store", (p) => p.tiered_bytes, sizeIfAny),
   ]);
   const { may, partitions } = await view.watch("GET topic", ({ id, topic: t, partitions, slow_producers }) => {
     view.isStill(id);
     fill(summary, facts({
-      Records: count(t.records), "On disk": size(t.bytes), "Object store": sizeIfAny(t.tiered_bytes),
+      Offsets: h("span", { title: "The records, and also transaction markers and the gaps of compaction" }, count(t.records)),
+      "On disk": size(t.bytes), "Object store": sizeIfAny(t.tiered_bytes),
       Partitions: t.partitions, Replicas: t.replicas, State: health(t),
     }), ...slow_producers.map(slowProducer));
     list.show(partitions);

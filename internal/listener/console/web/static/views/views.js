@@ -38,6 +38,7 @@ async function alterView(name) {
 
 /** @param {API.ViewVerification} v */
 function verdict(v) {
+  if (v.missing + v.extra === 0 && v.outdated) return [notice("warning", `The view is out of date: ${v.outdated}. Its rows were right at its last round.`)];
   if (v.missing + v.extra === 0) return [notice("good", `All ${count(v.rows)} rows equal the query.`)];
   if (v.unchecked) return [notice("warning", `The view cannot be checked: ${v.unchecked}.`)];
   const summary = notice("error", `${count(v.missing)} rows are missing, and ${count(v.extra)} are extra.`);
