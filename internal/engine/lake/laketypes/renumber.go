@@ -39,7 +39,7 @@ func unpromotableAmong(before, after []*node) (ids []int32) {
 }
 
 func unpromotable(old, n *node) []int32 {
-	if !promotes(old, n) {
+	if !promotes(old, n) || changesKeys(old, n) {
 		return n.tableIDs()
 	}
 	ids := unpromotableAmong(old.children, n.children)
@@ -49,6 +49,11 @@ func unpromotable(old, n *node) []int32 {
 		return n.tableIDs()
 	}
 	return ids
+}
+
+// changesKeys reports whether engines see the keys of a map with another type. Iceberg never promotes those.
+func changesKeys(old, n *node) bool {
+	return n.stored.Type.ID() == arrow.MAP && !icebergType(old.children[0].stored.Type).Equals(icebergType(n.children[0].stored.Type))
 }
 
 // tableIDs returns the ids of a field and those within it, without the ones that a rule adds.
