@@ -161,13 +161,7 @@ func (w *Writer) bindToSuccessor() (routing.Renames, error) {
 
 // match converts to and from text only after a rebuild, which may have given a column that type.
 func (w *Writer) match(input, to *arrow.Schema) (*arrowcast.Converter, error) {
-	if err := arrowcast.CheckDefaults(input, to); err != nil {
-		return nil, err
-	}
-	if w.renames != nil {
-		return arrowcast.Retype(input, to)
-	}
-	return arrowcast.ByName(input, to)
+	return arrowcast.Write{Retypes: w.renames != nil, Key: w.table.Options.PrimaryKey}.Converter(input, to)
 }
 
 func rename(renames routing.Renames, rows arrow.RecordBatch, omitted map[string][]bool) (arrow.RecordBatch, map[string][]bool) {

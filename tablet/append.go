@@ -184,7 +184,7 @@ func (t *Tablet) headerFor(rows int64, o AppendOptions) (arrowbatch.Header, erro
 
 // encode is the [rowEncoder] of any rows.
 func (t *Tablet) encode(header arrowbatch.Header, rows arrow.RecordBatch, changes []byte) (arrowbatch.Batch, error) {
-	converter, err := arrowcast.ByName(rows.Schema(), t.table.Newest().Schema)
+	converter, err := arrowcast.Write{}.Converter(rows.Schema(), t.table.Newest().Schema)
 	if err != nil {
 		return nil, err
 	}

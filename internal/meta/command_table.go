@@ -38,8 +38,8 @@ type CreateTable struct {
 type DropTable struct{ Table TableID }
 
 // AddSchema adds the next version of a table's schema (CAT-2). The same bytes as the newest version are no change.
-// [LevelRecovery] and [LevelRelease040] admit more changes: see [tableschema.Schema.FollowsLosslessly] and
-// [tableschema.Schema.FollowsWidening].
+// [LevelRecovery], [LevelRelease040] and [LevelRelease0120] admit more changes: see [tableschema.Schema.FollowsLosslessly],
+// [tableschema.Schema.FollowsWidening] and [tableschema.Schema.FollowsWithDefaults].
 // Result: the version in ID; rejected as [TableNotExist], [SchemaConflict] when ExpectedLast is not the newest version,
 // [SchemaLimit], [InvalidArgument] for bytes that are no schema, or [SchemaIncompatible].
 type AddSchema struct {
@@ -178,6 +178,9 @@ func (c AddSchema) apply(t *transition) Result {
 	}
 	if t.next.level >= LevelRelease040 {
 		follows = schema.FollowsWidening
+	}
+	if t.next.level >= LevelRelease0120 {
+		follows = schema.FollowsWithDefaults
 	}
 	if err := follows(before, used); err != nil {
 		return reject(SchemaIncompatible, "%v", err)

@@ -38,7 +38,7 @@ func (n *jobStage) newSQL(workers *sqlpool.Pool, names *sqlwrite.UnfinishedNames
 		NodeID: n.config.NodeID, Meta: n.meta, Catalog: n.tables, Tables: n.tableService, Rebuilds: n.rebuilds, CaptureOf: n.captures.FillerOf, Log: n.log,
 		Views: n.views, Relations: n.views.Relations, Readers: n.views.Dependents.Readers, SaveCatalog: n.streams.SaveCatalog, Names: names,
 		Memory:  sqlwrite.Memory{Rows: n.memory.Bound(memplan.SQLWrites), LargeRows: n.memory.Bound(memplan.SQLLargeRows)},
-		SortDir: n.rebuilds.SortDir(), NodeEpoch: n.member.Epoch, Announce: n.announcer(),
+		SortDir: n.rebuilds.SortDir(), NodeEpoch: n.member.Epoch, Announce: n.announcer(), Now: c.Now,
 	})
 	newServer := func(workers *sqlpool.Pool) *sqlserver.Server {
 		return sqlserver.New(sqlserver.Options{Tables: n.tableService, Workers: workers, Writes: writes, Quotas: n.security.Quotas()})

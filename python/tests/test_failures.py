@@ -20,7 +20,7 @@ class Failures(unittest.TestCase):
 
     def test_the_packages_refusals_have_their_codes(self) -> None:
         self.assertEqual(self.code_of(lambda: clauses_of(Statement("update t set a"))), "42601")
-        self.assertEqual(self.code_of(lambda: clauses_of(Statement("update t set a = default"))), "0A000")
+        self.assertEqual(self.code_of(lambda: clauses_of(Statement("update t set (a, b) = (select 1, 2)"))), "0A000")
         self.assertEqual(self.code_of(lambda: constant("{", "INTEGER[]")), "22P02")
         self.assertEqual(self.code_of(lambda: constant("9" * 39, "DECIMAL")), "22003")
 

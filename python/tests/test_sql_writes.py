@@ -7,7 +7,7 @@ from typing import Any
 
 import duckdb
 import pyarrow as pa
-from support import ServerTest
+from support import ServerTest, shell
 
 import tidemark
 
@@ -42,13 +42,65 @@ class SQLWriteTest(ServerTest):
             self.rows("insert into @ as t values ('a', 1) on conflict (k) do update set n = t.n + excluded.n")
         self.assertEqual(self.rows("select k, n from @"), [("a  ", 2)])
 
-    def test_a_row_that_lacks_a_column_with_a_default_is_refused(self) -> None:
+    def test_a_row_that_lacks_a_column_with_a_computed_default_is_refused(self) -> None:
         declared = pa.field("n", pa.int64(), metadata={"tidemark.has_default": "true"})
         self.db.create_table(self.name, pa.schema([("id", pa.int64()), declared]))
         with self.assertRaisesRegex(tidemark.InvalidError, "row 1 lacks 'n'"):
             self.db.write(self.name, [{"id": 1, "n": 1}, {"id": 2}])
         self.db.write(self.name, [{"id": 2, "n": None}])
         self.assertEqual(self.rows("from @"), [(2, None)])
+
+    def test_every_kind_of_write_gives_a_missing_column_its_default(self) -> None:
+        cases: list[tuple[pa.DataType, str, Any]] = [
+            (pa.string(), '"it\'s"', "it's"),
+            (pa.bool_(), "true", True),
+            (pa.float32(), "0.5", 0.5),
+            (pa.decimal128(9, 2), "19.90", Decimal("19.90")),
+            (pa.binary(), '"é\\\\xFF"', "é".encode() + b"\xff"),
+            (pa.uuid(), f'"{uuid.UUID(int=1)}"', uuid.UUID(int=1)),
+            (pa.date32(), '"2026-01-31"', dt.date(2026, 1, 31)),
+            (pa.time64("us"), '"08:00:00.5"', dt.time(8, 0, 0, 500_000)),
+            (pa.timestamp("ms"), '"2026-01-31T08:00:00"', dt.datetime(2026, 1, 31, 8)),
+            (pa.duration("us"), '"5s"', dt.timedelta(seconds=5)),
+            (pa.list_(pa.string()), '["a, b",null]', ["a, b", None]),
+            (pa.struct([("a", pa.int8())]), '{"a":1}', {"a": 1}),
+        ]
+        fields = [pa.field(f"c{at}", kind, metadata={"tidemark.default": text}) for at, (kind, text, _) in enumerate(cases)]
+        self.db.create_table(self.name, pa.schema([("id", pa.int64()), *fields]), primary_key="id")
+        defaults = tuple(value for _, _, value in cases)
+
+        self.rows("insert into @ (id) select 1")
+        self.rows(f"insert into @ values (1 + 1{', default' * len(cases)})")
+        [returned] = self.rows("insert into @ (id) values (3) returning *")
+        self.assertEqual(list(map(str, returned)), list(map(str, [3, *defaults])))
+        self.rows("merge into @ t using (select 4 as id) s on t.id = s.id when not matched then insert (id) values (s.id)")
+        self.db.write(self.name, [{"id": 5}, {"id": 6, **dict.fromkeys(field.name for field in fields)}])
+        self.db.write(self.name, {"id": [7]})
+        self.assertEqual(
+            self.rows("from @ order by id"), [(n, *(defaults if n != 6 else [None] * len(cases))) for n in range(1, 8)]
+        )
+        self.rows("update @ set c0 = default where c0 is null")
+        upsert = "insert into @ (id) values (6) on conflict (id) do update set c1 = excluded.c1 returning c0, c1, c2"
+        self.assertEqual(self.rows(upsert), [("it's", True, None)])
+
+    def test_a_file_that_lacks_a_column_gives_it_its_default(self) -> None:
+        currency = pa.field("currency", pa.string(), nullable=False, metadata={"tidemark.default": '"USD"'})
+        count = pa.field("n", pa.int64(), metadata={"tidemark.default": "1"})
+        self.db.create_table(self.name, pa.schema([("id", pa.int64()), currency, count]))
+        shell(f"printf 'id\\n7\\n' | tidemark write {self.name}")
+        self.assertEqual(self.rows("from @"), [(7, "USD", 1)])
+
+    def test_an_insert_stores_its_own_time(self) -> None:
+        now = {"tidemark.default_now": "true"}
+        times = [pa.field("at", pa.timestamp("us", "UTC"), metadata=now), pa.field("day", pa.date32(), metadata=now)]
+        coarse = pa.field("coarse", pa.timestamp("s"), metadata=now)
+        self.db.create_table(self.name, pa.schema([("given", pa.timestamp("us", "UTC")), *times, coarse]))
+        self.rows("set timezone = 'Pacific/Kiritimati'")
+        self.addCleanup(self.rows, "reset timezone")
+        self.rows("insert into @ (given) select now()")
+        same = """"at" = given and day = given::date and coarse = date_trunc('second', given::timestamp)"""
+        self.assertEqual(self.rows(f"insert into @ (given) values (now()) returning {same}"), [(True,)])
+        self.assertEqual(self.rows(f"select {same} from @"), [(True,), (True,)])
 
     def test_values_take_the_types_of_their_columns(self) -> None:
         key = uuid.uuid4()

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/fclient"
 	"github.com/tidemark-io/tidemark/internal/cli/render"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -77,9 +78,14 @@ func settings(o protocol.Options) []setting {
 // PrintSchema prints a line for each column.
 func PrintSchema(w io.Writer, schema *arrow.Schema) error {
 	out := render.NewTable(w, "COLUMN", "TYPE")
-	for _, c := range arrowtext.Columns(schema) {
+	for i, c := range arrowtext.Columns(schema) {
 		if !c.Nullable {
 			c.Type += " not null"
+		}
+		if d := arrowcast.DefaultOf(schema.Field(i)); d.IsNow {
+			c.Type += " default now()"
+		} else if d.JSON != "" {
+			c.Type += " default " + d.JSON
 		}
 		out.Row(c.Name, c.Type)
 	}

@@ -221,7 +221,7 @@ func (w *writing) target(table *protocol.Table, file *tablefile.File) (*arrow.Sc
 	missing, err := file.Missing(schema)
 	fields := schema.Fields()
 	for i, f := range fields {
-		unsent := len(key) > 0 && slices.Contains(missing, f.Name)
+		unsent := slices.Contains(missing, f.Name) && (len(key) > 0 || arrowcast.ConstantOf(f) != nil)
 		fields[i].Nullable = (f.Nullable || unsent) && !slices.Contains(key, f.Name)
 	}
 	return arrow.NewSchema(fields, nil), missing, err
@@ -263,9 +263,13 @@ func (w *writing) writeAll(ctx context.Context, table *protocol.Table) (err erro
 			return err
 		}
 		given := slices.DeleteFunc(table.Schema().Fields(), func(f arrow.Field) bool { return slices.Contains(missing, f.Name) })
-		if err := arrowcast.CheckDefaults(arrow.NewSchema(given, nil), table.Schema()); err != nil {
+		if err := (arrowcast.Write{}).Check(arrow.NewSchema(given, nil), table.Schema()); err != nil {
 			return err
 		}
+		missing = slices.DeleteFunc(missing, func(name string) bool {
+			fields, _ := table.Schema().FieldsByName(name)
+			return arrowcast.HasDefaults(fields...)
+		})
 		if text := strings.Join(missing, ", "); !noted[text] && len(table.Options.PrimaryKey) == 0 {
 			noted[text] = true
 			w.PrintErrf("columns that the input lacks are null: %s\n", render.Text(text))
@@ -307,11 +311,12 @@ func (w *writing) writeFile(ctx context.Context, table *protocol.Table, file *ta
 	if err != nil {
 		return err
 	}
+	isPartial := len(table.Options.PrimaryKey) > 0 || arrowcast.HasDefaults(target.Fields()...)
 	return file.Read(target, func(rows arrow.RecordBatch) error {
 		if w.meter.rows == 0 && len(table.Buckets) == 0 && !w.delete {
 			warnOfPartitionPerRow(w.Command, table.Options, rows)
 		}
-		if len(table.Options.PrimaryKey) > 0 { // the other columns keep their values
+		if isPartial { // the other columns keep their values, or get their defaults
 			rows = file.Present(rows)
 		}
 		if err := checkSums(table.Options, rows); err != nil {

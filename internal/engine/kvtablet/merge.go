@@ -41,6 +41,8 @@ type mergeColumn struct {
 	value func(row int) []byte // nil if the write lacks the column
 	bit   int                  // its position in the write, if a row can omit it; otherwise -1
 	rule  string               // "", "version" or an aggregate
+	// ifAbsent is the value of a new row that lacks the column.
+	ifAbsent []byte
 }
 
 func newMerger(table protocol.Options, versions []arrowcast.Version, w Write, limit int) (*merger, error) {
@@ -75,9 +77,20 @@ func newMerger(table protocol.Options, versions []arrowcast.Version, w Write, li
 		if at >= 0 {
 			c.value = rowcodec.Values(rows.Column(at))
 		}
+		if at < 0 || m.omitted != nil {
+			c.ifAbsent = defaultOf(m.stored.newest, i, w.Columns.ID)
+		}
 		m.columns = append(m.columns, c)
 	}
 	return m, nil
+}
+
+// defaultOf returns the default of a column for a writer of some version. One that does not know the column writes an older row.
+func defaultOf(newest arrowcast.Version, column int, writerVersion int16) []byte {
+	if initial := newest.InitialFor(newest.Fields[column], writerVersion); initial != nil {
+		return initial
+	}
+	return arrowcast.ConstantOf(newest.Schema.Field(column))
 }
 
 func (m *merger) change(row int) byte {
@@ -147,6 +160,8 @@ func (m *merger) combine(old []byte, row int) ([]byte, error) {
 		value, has := stored, m.has(c, row)
 		if has {
 			value = c.value(row)
+		} else if old == nil {
+			value = c.ifAbsent
 		}
 		switch {
 		case value == nil && !c.Nullable, !has && c.rule == protocol.MergeVersion:

@@ -22,7 +22,7 @@ type changeRules struct {
 	names   []string
 	omitted map[string][]bool
 
-	hasDefault []bool // for each column of the target
+	defaults []arrowcast.Default // for each column of the target
 }
 
 func newChangeRules(target *arrow.Schema, key []string) *changeRules {
@@ -32,8 +32,7 @@ func newChangeRules(target *arrow.Schema, key []string) *changeRules {
 	}
 	for _, field := range target.Fields() {
 		c.key = append(c.key, slices.Contains(key, field.Name))
-		hasDefault, _ := arrowcast.HasDefault(field)
-		c.hasDefault = append(c.hasDefault, hasDefault)
+		c.defaults = append(c.defaults, arrowcast.DefaultOf(field))
 	}
 	return c
 }

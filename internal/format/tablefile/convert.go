@@ -120,8 +120,8 @@ func (f *textFile) read(target *arrow.Schema, emit func(arrow.RecordBatch) error
 	}
 }
 
-// clearLacking gives a row null for the keys that only other JSON objects have, and notes the first that may replace a stored value.
-// It refuses a null in place of a declared default.
+// clearLacking gives a row the default or null for the keys that only other JSON objects have, and notes the first that may replace a
+// stored value. It refuses a null in place of a default that it cannot apply.
 // positions has the place in the row of each of the file's columns. values lacks those that only later objects have.
 func (f *textFile) clearLacking(row []arrowtext.Value, positions []int, values []arrowtext.Value, line int64) error {
 	changes := f.in.changes
@@ -129,13 +129,20 @@ func (f *textFile) clearLacking(row []arrowtext.Value, positions []int, values [
 		if at < 0 || (i < len(values) && values[i].Kind != arrowtext.Omitted) {
 			continue
 		}
-		if changes.hasDefault[at] && (!changes.keyed || changes.overwrites(row, at)) {
+		d := changes.defaults[at]
+		isStored := !changes.keyed || changes.overwrites(row, at)
+		if d.NeedsValue() && isStored {
 			return fmt.Errorf("line %d lacks %q, and the default of that column is not applied; give its value, or null", line, changes.names[at])
 		}
 		row[at] = arrowtext.Value{}
+		given := "null"
+		if d.JSON != "" && isStored {
+			row[at] = arrowtext.JSONValue(d.JSON)
+			given = "the default"
+		}
 		if !f.hasNotedCleared && changes.overwrites(row, at) {
 			f.hasNotedCleared = true
-			f.opts.Note(fmt.Sprintf("line %d lacks %q, which other lines have, so its row gets null there; --patch keeps the stored value", line, changes.names[at]))
+			f.opts.Note(fmt.Sprintf("line %d lacks %q, which other lines have, so its row gets %s there; --patch keeps the stored value", line, changes.names[at], given))
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/format/tableexport"
@@ -403,10 +404,10 @@ func FuzzAFileFitsItsInferredSchema(f *testing.F) {
 	})
 }
 
-func TestAnObjectThatLacksAColumnWithADefaultIsRefused(t *testing.T) {
+func TestAnObjectThatLacksAColumnWithAComputedDefaultIsRefused(t *testing.T) {
 	read := func(data string, key ...string) error {
 		fields := schemaOf(t, "id int64, n int64, _change string").Fields()
-		fields[1] = arrowcast.WithDefault(fields[1], true)
+		fields[1] = arrowcast.WithDefault(fields[1], arrowcast.Default{IsUnsupported: true})
 		f, err := Open(t.Context(), "in", strings.NewReader(`{"id":1,"n":1}`+"\n"+data), Options{Declared: fields[:2], Key: key})
 		require.NoError(t, err)
 		defer func() { require.NoError(t, f.Close()) }()
@@ -416,6 +417,20 @@ func TestAnObjectThatLacksAColumnWithADefaultIsRefused(t *testing.T) {
 	require.ErrorContains(t, read(`{"id":2}`, "id"), `line 2 lacks "n"`)
 	require.NoError(t, read(`{"id":2,"n":null}`))
 	require.NoError(t, read(`{"id":2,"_change":"-D"}`, "id"))
+}
+
+func TestAnObjectThatLacksAColumnGetsItsDefault(t *testing.T) {
+	fields := schemaOf(t, "id int64, n int64").Fields()
+	fields[1] = arrowcast.WithDefault(fields[1], arrowcast.Default{JSON: "7"})
+	f, err := Open(t.Context(), "in", strings.NewReader(`{"id":1}`+"\n"+`{"id":2,"n":null}`+"\n"+`{"id":3}`), Options{Declared: fields})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, f.Close()) }()
+	var lines []string
+	require.NoError(t, f.Read(arrow.NewSchema(fields, nil), func(rows arrow.RecordBatch) error {
+		lines = append(lines, arrowtest.Lines(rows)...)
+		return nil
+	}))
+	require.Equal(t, []string{"[1,7]", "[2,null]", "[3,7]"}, lines)
 }
 
 func TestGuessedAndClearedValuesAreNoted(t *testing.T) {

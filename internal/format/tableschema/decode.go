@@ -90,7 +90,7 @@ func (d *decoder) field(t table, depth int) (f Field, id int32) {
 	if t.has(4) {
 		d.fail("field %q is dictionary-encoded, which a table cannot have", f.Name)
 	}
-	id, f.Previous = d.metadata(t, 6)
+	id, f.Previous, f.HasDefault = d.metadata(t, 6)
 	f.Type = d.parameters(t, Kind(t.u8(2, 0)), f.Name)
 	t.tables(5, func(c table) {
 		child, _ := d.field(c, depth+1)
@@ -105,8 +105,9 @@ func (d *decoder) field(t table, depth int) (f Field, id int32) {
 	return f, id
 }
 
-// metadata reads what is written beside a field or schema and returns the field id, -1 for none, and the previous position.
-func (d *decoder) metadata(t table, field int) (id int32, previous *int) {
+// metadata reads what is written beside a field or schema and returns the field id, -1 for none, the previous position, and
+// whether there is a default.
+func (d *decoder) metadata(t table, field int) (id int32, previous *int, hasDefault bool) {
 	id = -1
 	t.tables(field, func(pair table) {
 		key, value := pair.text(0), pair.text(1)
@@ -119,6 +120,8 @@ func (d *decoder) metadata(t table, field int) (id int32, previous *int) {
 				d.fail("%q is no field id, or not the only one", value)
 			}
 			id = int32(n)
+		case key == DefaultKey:
+			hasDefault = value != ""
 		case key == PreviousPositionKey:
 			previous = new(-1)
 			if n, err := strconv.ParseUint(value, 10, 31); err == nil {
@@ -126,7 +129,7 @@ func (d *decoder) metadata(t table, field int) (id int32, previous *int) {
 			}
 		}
 	})
-	return id, previous
+	return id, previous, hasDefault
 }
 
 // parameters reads the table of a type, all but its children.

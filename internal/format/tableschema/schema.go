@@ -20,6 +20,9 @@ const FieldIDKey = "PARQUET:field_id"
 // the previous version of the schema. Any other text marks a new field. A field without the key has not moved.
 const PreviousPositionKey = "tidemark:previous_position"
 
+// DefaultKey is the key of a field's metadata that holds its constant default as JSON.
+const DefaultKey = "tidemark.default"
+
 // Schema is the columns of a table, in order.
 type Schema struct{ Columns []Column }
 
@@ -37,6 +40,8 @@ type Field struct {
 	Type     Type
 	// Previous is what a struct's field has under [PreviousPositionKey]: a position, -1 for a new field, or nil.
 	Previous *int
+	// HasDefault says that the field has some text under [DefaultKey].
+	HasDefault bool
 }
 
 // Type is an Arrow type. Which of its parameters have a meaning depends on the kind; the others are zero.

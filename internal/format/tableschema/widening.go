@@ -1,6 +1,9 @@
 package tableschema
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // FollowsWidening is [Schema.FollowsLosslessly] with the changes that metadata level 5 adds:
 //
@@ -11,6 +14,18 @@ import "fmt"
 // The new number types need not hold every value of the old ones, so whoever proposes one must check the stored values.
 func (s Schema) FollowsWidening(before Schema, used func(id int32) bool) error {
 	return s.followsBy(before, used, Type.holdsCheckedValues)
+}
+
+// FollowsWithDefaults is [Schema.FollowsWidening] with the change that metadata level 12 adds: a new column with a default need not
+// be nullable.
+func (s Schema) FollowsWithDefaults(before Schema, used func(id int32) bool) error {
+	s.Columns = slices.Clone(s.Columns)
+	for i, c := range s.Columns {
+		if c.HasDefault && !used(c.ID) {
+			s.Columns[i].Nullable = true
+		}
+	}
+	return s.FollowsWidening(before, used)
 }
 
 // followsBy lets a rule compare the types of the fields that stay.

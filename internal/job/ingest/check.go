@@ -245,11 +245,11 @@ func (d *definition) checkKeyed(t *tablecatalog.Table) error {
 	return nil
 }
 
-// checkNoDefaults refuses a table with a declared default, since a field that a record lacks would silently become null.
+// checkNoDefaults refuses a table with a default that is no constant, since a field that a record lacks would silently become null.
 func checkNoDefaults(t *tablecatalog.Table) error {
 	for _, f := range t.Newest().Schema.Fields() {
-		if hasDefault, _ := arrowcast.HasDefault(f); hasDefault && f.Nullable {
-			return invalid("column %q of table %q has a default, which an ingestion does not apply; "+
+		if arrowcast.DefaultOf(f).NeedsValue() && f.Nullable {
+			return invalid("column %q of table %q has a default that is no constant, which an ingestion does not apply; "+
 				"allow nulls with ALTER TABLE ... ALTER COLUMN ... DROP DEFAULT", f.Name, t.Name)
 		}
 	}

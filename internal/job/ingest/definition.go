@@ -53,6 +53,9 @@ type definition struct {
 	// InheritsRest means that the table may have values in its column _rest which the progress does not count.
 	InheritsRest bool `json:"inherits_rest,omitempty"`
 
+	// LeftOut has the paths of the fields that earlier settings did not store. Their defaults say nothing about the table's older rows.
+	LeftOut []string `json:"left_out,omitempty"`
+
 	Paused bool `json:"paused,omitempty"`
 	// Obstacle is the record at which the ingestion has paused itself, or that is to be skipped.
 	Obstacle *obstacle `json:"obstacle,omitempty"`

@@ -242,6 +242,9 @@ func (d *definition) set(changes map[string]json.RawMessage) error {
 	if err := decoder.Decode(&spec); err != nil {
 		return invalid("bad setting: %v", err)
 	}
+	if d.TableID != 0 {
+		d.LeftOut = convert.FormerlyLeftOut(d.LeftOut, d.IngestionSpec, spec)
+	}
 	d.IngestionSpec = spec
 	d.normalize()
 	return d.checkGiven()

@@ -73,6 +73,7 @@ func (r *run) table() (*tablecatalog.Table, error) { return r.target.table() }
 func (r *run) newConverter(t *truncation) *convert.Converter {
 	c := convert.New(r.def.IngestionSpec, r.worker.schemas(), r.roundBytes)
 	c.UseKeyEvidence(&r.keyEvidence)
+	c.WithholdDefaults(r.def.LeftOut)
 	if t != nil {
 		c.SkipBefore(t.Order)
 	}

@@ -57,14 +57,14 @@ func (a *attempt) followColumns(ctx context.Context, from, to arrowcast.Version)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errRestart, err)
 	}
-	for range 2 { // one alteration changes either the type of a column or whether it takes nulls
+	for range 2 { // one alteration changes either the type of a column, or its default and whether it takes nulls
 		var added, widened []arrow.Field
 		for _, want := range p.schema.Fields() {
 			have, exists := a.staged.Newest().Schema.FieldsByName(want.Name)
 			switch {
 			case !exists:
 				added = append(added, want)
-			case !arrow.TypeEqual(have[0].Type, want.Type) || have[0].Nullable != want.Nullable:
+			case !arrow.TypeEqual(have[0].Type, want.Type) || have[0].Nullable != want.Nullable, arrowcast.DefaultOf(have[0]) != arrowcast.DefaultOf(want):
 				widened = append(widened, want)
 			}
 		}

@@ -136,8 +136,11 @@ func (p *plan) retype(fields []arrow.Field, shape protocol.Reshape) ([]arrow.Fie
 			continue
 		}
 		f.Nullable = f.Nullable && fields[at].Nullable
-		if hasDefault, _ := arrowcast.HasDefault(fields[at]); hasDefault {
-			f = arrowcast.WithDefault(f, true)
+		if arrowcast.DefaultOf(fields[at]) != (arrowcast.Default{}) && !arrowcast.SetsDefault(f) {
+			var err error
+			if f, err = arrowcast.RetypeDefault(fields[at], f); err != nil {
+				return nil, invalid("%v", err)
+			}
 		}
 		fields[at] = f
 	}

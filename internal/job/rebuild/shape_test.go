@@ -24,9 +24,9 @@ func TestOnlyAColumnThatJoinsTheKeyStopsCountingAsInferred(t *testing.T) {
 
 func TestAColumnWithAnotherTypeStillHasItsDefault(t *testing.T) {
 	fields := columns("id int64, n int64").Fields()
-	fields[1] = arrowcast.WithDefault(fields[1], true)
+	fields[1] = arrowcast.WithDefault(fields[1], arrowcast.Default{JSON: "7"})
 	shape := protocol.Reshape{Types: columns("n string")}
 	p, err := newPlan(shape, arrow.NewSchema(fields, nil), keyedBy("id"))
 	require.NoError(t, err)
-	require.Error(t, arrowcast.CheckDefaults(columns("id int64").Schema, p.schema))
+	require.Equal(t, arrowcast.Default{JSON: `"7"`}, arrowcast.DefaultOf(p.schema.Field(1)))
 }

@@ -158,7 +158,8 @@ func (t *transform) column(rows arrow.RecordBatch, i int) (arrow.Array, error) {
 		}
 	}
 	if result == nil {
-		return arrowcast.Nulls(t.to.Field(i).Type, int(rows.NumRows())), nil
+		added := t.to.Field(i)
+		return arrowcast.Repeat(added.Type, arrowcast.ConstantOf(added), int(rows.NumRows())), nil
 	}
 	return result, nil
 }

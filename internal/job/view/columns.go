@@ -31,7 +31,7 @@ func hashVersion(t *tablecatalog.Table, number int, names []string) columnHashes
 			id, kind := version.Fields[i], version.Schema.Field(i).Type
 			shape := kind.String()
 			_, _ = fmt.Fprint(types, shape)
-			if _, isNested := kind.(arrow.NestedType); isNested { // the fields that it gains are null in older rows
+			if _, isNested := kind.(arrow.NestedType); isNested { // the fields that it gains without a default change no value
 				shape = fmt.Sprint(lastFieldChange(t.Versions[:number+1], id))
 			}
 			_, _ = fmt.Fprintf(values, "%q %d %s;", name, id, shape)
@@ -40,7 +40,8 @@ func hashVersion(t *tablecatalog.Table, number int, names []string) columnHashes
 	return columnHashes{Values: values.Sum64(), Types: types.Sum64()}
 }
 
-// lastFieldChange returns the last schema version in which a field of a nested column was dropped, renamed or widened, or 0.
+// lastFieldChange returns the last schema version in which a field of a nested column was dropped, renamed, widened or added
+// with a default, or 0.
 func lastFieldChange(versions []arrowcast.Version, column int32) int16 {
 	var changed int16
 	var before map[string]bool
@@ -48,6 +49,9 @@ func lastFieldChange(versions []arrowcast.Version, column int32) int16 {
 		fields := map[string]bool{}
 		if i := slices.Index(version.Fields, column); i >= 0 {
 			addFields(fields, version, column, version.Schema.Field(i).Type)
+			if len(before) > 0 && version.At([]int{i}).Fills(versions[version.ID-1]) {
+				changed = version.ID
+			}
 		}
 		for field := range before {
 			if !fields[field] {

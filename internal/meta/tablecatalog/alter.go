@@ -51,7 +51,7 @@ func (c *Catalog) Alter(ctx context.Context, t *Table, a protocol.Alteration, ch
 	case options.Buckets > t.Buckets && len(options.BucketKey) > 0:
 		return nil, invalid("more buckets would move the keys of a table that has a bucket key or primary key; use 'tidemark table rebuild'")
 	}
-	if err := c.checkLake(t, t.proposed(next, options)); err != nil {
+	if err := cmp.Or(c.checkDefaultsLevel(next.Schema), c.checkLake(t, t.proposed(next, options))); err != nil {
 		return nil, err
 	}
 	if narrowed := next.At(arrowcast.Narrowed(t.Newest(), next.Version)); len(narrowed.Fields) > 0 {
@@ -143,12 +143,12 @@ func (t *Table) nextSchema(a protocol.Alteration, always bool) (next proposal, e
 	decoded, _ := tableschema.Decode(next.message) // encodeSchema has read it
 	before, used := tableschema.Schema{Columns: stored}, func(id int32) bool { return id <= t.lastColumnID }
 	if decoded.Follows(before, used) != nil || isMarked {
-		if err := decoded.FollowsWidening(before, used); err != nil {
+		if err := decoded.FollowsWithDefaults(before, used); err != nil {
 			return next, invalid("%v", err)
 		}
 	}
 	ids := t.fieldIDs.Next(decoded)
 	next.fieldIDs = ids
 	next.Version = arrowcast.Version{ID: newest.ID + 1, Schema: arrowcast.PlainSchema(schema), Fields: ids.Columns, Nested: ids.Nested}.After(newest)
-	return next, nil
+	return next.withCarriedDefaults(newest, fields, columnIDs)
 }

@@ -218,7 +218,14 @@ func (c *Catalog) planCreate(name string, schema *arrow.Schema, options protocol
 	if err := c.CheckLevel(options); err != nil {
 		return command, nil, err
 	}
-	fields, ids := schema.Fields(), make([]int32, schema.NumFields())
+	if err := c.checkDefaultsLevel(schema); err != nil {
+		return command, nil, err
+	}
+	fields, err := checkedDefaults(schema.Fields())
+	if err != nil {
+		return command, nil, err
+	}
+	ids := make([]int32, len(fields))
 	for i, f := range fields {
 		ids[i], fields[i].Nullable = int32(i), f.Nullable && !slices.Contains(options.PrimaryKey, f.Name)
 	}

@@ -171,16 +171,20 @@ func (t *Table) rename(root *field, names map[string]string) error {
 	return nil
 }
 
-// widen changes either the type of a column or field, or whether it is nullable and has a default: a wider type never removes a constraint.
+// widen changes either the type of a column or field, or whether it is nullable and its default: a wider type never removes a constraint.
 func (t *Table) widen(root *field, to arrow.Field) error {
+	if f := root.child(to.Name); f != nil && arrowcast.SetsDefault(to) && slices.Contains(t.keyColumns(), to.Name) && f.isLike(to) {
+		f.Field = arrowcast.WithDefault(f.Field, arrowcast.DefaultOf(to)) // which moves no row
+		return nil
+	}
 	_, f, err := t.findAlterable(root, to.Name, true)
 	if err != nil {
 		return err
 	}
 	if current, _ := f.build(0); arrow.TypeEqual(current.Type, to.Type) {
 		f.Nullable = to.Nullable
-		if hasDefault, isMarked := arrowcast.HasDefault(to); isMarked {
-			f.Field = arrowcast.WithDefault(f.Field, hasDefault)
+		if arrowcast.SetsDefault(to) {
+			f.Field = arrowcast.WithDefault(f.Field, arrowcast.DefaultOf(to))
 		}
 		return nil
 	}
@@ -195,6 +199,11 @@ func (t *Table) widen(root *field, to arrow.Field) error {
 		f.Field = arrowcast.WithInferred(f.Field, false)
 	}
 	return f.widen(to.Type, to.Name)
+}
+
+// isLike reports whether a column that has not been altered has the type and the nullability of another.
+func (f *field) isLike(other arrow.Field) bool {
+	return f.Nullable == other.Nullable && arrow.TypeEqual(f.Type, other.Type)
 }
 
 // isInferred reports whether the field with a path has a type that was inferred from values.

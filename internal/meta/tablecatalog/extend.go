@@ -1,6 +1,7 @@
 package tablecatalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -32,10 +33,10 @@ func (c *Catalog) Extend(ctx context.Context, t *Table, input *arrow.Schema) (*T
 		if _, err := resolveOptions(t.Options, next.Schema); err != nil {
 			return nil, err
 		}
-		if _, err := arrowcast.ByName(input, routing.WriteSchema(t.Options, next.Schema, input)); err != nil {
+		if _, err := (arrowcast.Write{}).Converter(input, routing.WriteSchema(t.Options, next.Schema, input)); err != nil {
 			return nil, err
 		}
-		if err := c.checkLake(t, t.proposed(next, t.Options)); err != nil {
+		if err := cmp.Or(c.checkDefaultsLevel(next.Schema), c.checkLake(t, t.proposed(next, t.Options))); err != nil {
 			return nil, err
 		}
 		err = c.addSchema(ctx, t, next)

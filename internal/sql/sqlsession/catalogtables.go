@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -48,6 +49,9 @@ type catalogColumn struct {
 	Type     uint32 `json:"type"`
 	Modifier int32  `json:"modifier"`
 	NotNull  bool   `json:"not_null"`
+	// Default is an expression. If DefaultIsLiteral is set, it still lacks the cast to the column's type.
+	Default          string `json:"default,omitempty"`
+	DefaultIsLiteral bool   `json:"default_is_literal,omitempty"`
 }
 
 var privileges = [...]struct {
@@ -137,7 +141,9 @@ func (v visibleTable) converted(feeds *tableservice.Feeds) catalogTable {
 	for _, field := range arrowcast.WithExtensions(columns.Shown(t.Schema)).Fields() {
 		kind := pgtypes.Of(field)
 		notNull := !field.Nullable || slices.Contains(table.Key, field.Name)
-		table.Columns = append(table.Columns, catalogColumn{Name: field.Name, Type: kind.OID, Modifier: kind.Modifier, NotNull: notNull})
+		column := catalogColumn{Name: field.Name, Type: kind.OID, Modifier: kind.Modifier, NotNull: notNull}
+		column.Default, column.DefaultIsLiteral = sqlrows.DefaultSQL(field)
+		table.Columns = append(table.Columns, column)
 	}
 	return table
 }

@@ -34,8 +34,8 @@ type alteration struct {
 }
 
 type defaultChange struct {
-	column     name
-	hasDefault bool
+	column name
+	to     declaredDefault
 }
 
 func parseAlteration(p *parser) (a alteration) {
@@ -102,11 +102,11 @@ func (a *alteration) parseAction(p *parser) {
 func (a *alteration) parseColumnAction(p *parser, column name) {
 	switch {
 	case p.take("set", "default"):
-		a.defaults = append(a.defaults, defaultChange{column: column, hasDefault: p.defaultValue()})
+		a.defaults = append(a.defaults, defaultChange{column: column, to: p.declaredDefault()})
 	case p.take("drop", "default"):
 		a.defaults = append(a.defaults, defaultChange{column: column})
 	case p.take("add") && p.takeIdentity():
-		a.defaults = append(a.defaults, defaultChange{column: column, hasDefault: true})
+		a.defaults = append(a.defaults, defaultChange{column: column, to: sequenceDefault})
 	case p.take("set", "statistics"), p.take("set", "storage"), p.take("set", "compression"):
 		a.skip(p, noStorageOptions)
 	default:
@@ -225,7 +225,7 @@ func (a alteration) addKey(ctx context.Context, s *Service, session Session, t *
 }
 
 func (a alteration) changeColumns(ctx context.Context, s *Service, session Session, t *tablecatalog.Table) error {
-	added, warnings, err := a.newColumns(session, t)
+	added, warnings, err := a.newColumns(session, t, s.o.Now().In(session.zone()))
 	if err != nil {
 		return err
 	}
@@ -240,12 +240,15 @@ func (a alteration) changeColumns(ctx context.Context, s *Service, session Sessi
 			return err
 		}
 		column := found[0]
-		if change.hasDefault {
+		d, err := change.to.resolve(column, session)
+		if err != nil {
+			return err
+		}
+		if d.IsUnsupported {
 			warnings = append(warnings, withoutDefault.of(column.Name))
 		}
-		// A column of the key cannot be altered, and no write can leave it out.
-		if had, _ := arrowcast.HasDefault(column); had != change.hasDefault && !slices.Contains(t.Options.PrimaryKey, column.Name) {
-			marked = append(marked, arrowcast.WithDefault(column, change.hasDefault))
+		if arrowcast.DefaultOf(column) != d {
+			marked = append(marked, arrowcast.WithDefault(column, d))
 			body.Widen.Schema = arrow.NewSchema(marked, nil)
 		}
 	}
@@ -258,19 +261,23 @@ func (a alteration) changeColumns(ctx context.Context, s *Service, session Sessi
 	return nil
 }
 
-func (a alteration) newColumns(session Session, t *tablecatalog.Table) (_ []arrow.Field, warnings []string, _ error) {
+func (a alteration) newColumns(session Session, t *tablecatalog.Table, now time.Time) (fields []arrow.Field, warnings []string, err error) {
 	missing := columnList{unenforced: a.added.unenforced}
 	for _, c := range a.added.columns {
-		switch whole := session.withBaseType(c); {
+		switch {
 		case hasColumn(t.Newest().Schema.Fields(), c.name) && slices.Contains(a.mayExist, c.name):
 			session.skip("column %.100q already exists", c.name)
 		case hasColumn(t.Newest().Schema.Fields(), c.name):
 			return nil, nil, invalidAs("42701", "column %.100q of table %q already exists", c.name, t.Name)
-		case whole.isNotNull, whole.hasDefault, whole.isComputed:
-			return nil, nil, unsupported("the new column %.100q cannot be NOT NULL, have a default or be generated, since it is null in the rows that exist", c.name)
+		case c.isComputed:
+			return nil, nil, unsupported("the new column %.100q cannot be generated, since it is null in the rows that exist", c.name)
 		default:
 			missing.columns = append(missing.columns, c)
 		}
 	}
-	return missing.fields(session)
+	fields, warnings, err = missing.fields(session)
+	for i := 0; i < len(fields) && err == nil; i++ {
+		fields[i], err = withOlderRows(fields[i], now)
+	}
+	return fields, warnings, err
 }

@@ -49,10 +49,7 @@ func (a tableAppend) run(ctx context.Context, s *Service, session Session) error
 	if err := s.checkAppend(ctx, t, source); err != nil {
 		return err
 	}
-	if err := arrowcast.CheckDefaults(source.Newest().Schema, t.Newest().Schema); err != nil {
-		return err
-	}
-	converter, err := arrowcast.ByName(source.Newest().Schema, t.Newest().Schema)
+	converter, err := arrowcast.Write{}.Converter(source.Newest().Schema, t.Newest().Schema)
 	if err != nil {
 		return err
 	}

@@ -97,7 +97,7 @@ func TestAnAppendRefusesWhatItCouldNotRepeat(t *testing.T) {
 		r.expect(
 			"create table older (id int)", ok,
 			"create table t (id int)", ok,
-			"create table defaults (id int, n int default 1)", ok,
+			"create table defaults (id int, n int default random())", ok,
 			"create table narrower (id int)", ok,
 			"alter table defaults append from narrower", "invalid",
 			"create table keyed (id int primary key)", ok,

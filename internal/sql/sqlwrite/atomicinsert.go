@@ -21,7 +21,7 @@ type atomicInsert struct {
 
 // openInsert is [Service.Open] for an INSERT or COPY. Unless it upserts, or the table has a merge rule, the keys must be new.
 func (a *Attempt) openInsert(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, upserts bool) (*atomicInsert, error) {
-	columns := routing.WriteSchema(t.Options, t.Newest().Schema, schema)
+	columns := insertedColumns(t, schema)
 	needsNewKeys := t.Keyed() && t.Options.Merge == protocol.MergeLast && !upserts
 	if needsNewKeys {
 		columns = t.Newest().Schema
@@ -30,7 +30,7 @@ func (a *Attempt) openInsert(ctx context.Context, t *tablecatalog.Table, schema 
 	if err != nil {
 		return nil, err
 	}
-	converter, err := newRowConverter(schema, t, columns)
+	converter, err := a.newRowConverter(schema, t, columns)
 	if err != nil {
 		return nil, err
 	}
@@ -38,14 +38,6 @@ func (a *Attempt) openInsert(ctx context.Context, t *tablecatalog.Table, schema 
 		w.keys = a.service.newKeyCheck(ctx, t)
 	}
 	return &atomicInsert{atomicWrite: w, converter: converter, upserts: upserts}, nil
-}
-
-// newRowConverter converts the values of new rows to some columns of a table.
-func newRowConverter(given *arrow.Schema, t *tablecatalog.Table, columns *arrow.Schema) (*arrowcast.Converter, error) {
-	if err := arrowcast.CheckDefaults(given, t.Newest().Schema); err != nil {
-		return nil, err
-	}
-	return arrowcast.Retype(given, columns) // SQL writes most constants as text or decimals, whatever their column is
 }
 
 func (w *atomicInsert) Add(rows arrow.RecordBatch) error {

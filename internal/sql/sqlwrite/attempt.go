@@ -39,11 +39,13 @@ type Attempt struct {
 	lock *load
 	// batch is nil unless the attempt is one of [Service.Together].
 	batch *batch
+	// now is the time of the statement, for the columns that have it as their default.
+	now time.Time
 }
 
 // firstAttempt returns an attempt that holds nothing.
 func (s *Service) firstAttempt() *Attempt {
-	return &Attempt{service: s, memory: &reservation{budgets: s.o.Memory}}
+	return &Attempt{service: s, memory: &reservation{budgets: s.o.Memory}, now: s.o.Now().UTC()}
 }
 
 // Retry calls run, which runs one statement, and calls it again after a conflict. The first attempt locks nothing while it
@@ -66,7 +68,7 @@ func (a *Attempt) retryAfter(ctx context.Context, err error, worker Worker, run 
 			return failure(errTooManyConflicts, noRowChanged, false)
 		}
 		a.memory.release()
-		next := &Attempt{service: a.service, memory: a.memory}
+		next := &Attempt{service: a.service, memory: a.memory, now: a.now}
 		err = next.runLocked(ctx, last.table, worker, run)
 	}
 }

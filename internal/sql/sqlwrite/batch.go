@@ -66,7 +66,7 @@ func (b *batch) open(t *tablecatalog.Table, r Request, schema *arrow.Schema) (_ 
 	case len(r.Actions) > 0:
 		return b.openChange(t, r, schema)
 	case b.write != nil:
-		b.insert.converter, err = newRowConverter(schema, t, b.write.schema)
+		b.insert.converter, err = b.attempt.newRowConverter(schema, t, b.write.schema)
 		return &execution{batch: b, add: b.insert.Add}, err
 	}
 	if b.insert, err = b.attempt.openInsert(b.ctx, t, schema, r.Upserts); err != nil {

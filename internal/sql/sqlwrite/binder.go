@@ -3,6 +3,7 @@ package sqlwrite
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +24,7 @@ type binder struct {
 	parameters  []pgtypes.Value
 	isPostgres  bool
 	zone        *time.Location
+	now         time.Time // for DEFAULT
 	assignments map[typedColumn]assignment
 	parsers     map[int]sqlrows.Parser // by column
 	texts       [][]byte
@@ -39,12 +41,23 @@ func newBinder(columns []arrow.Field, zone *time.Location, isPostgres bool) *bin
 
 // bind returns texts that are valid until the next call.
 func (b *binder) bind(row []constant) ([][]byte, error) {
+	if row == nil {
+		row = slices.Repeat([]constant{{isDefault: true}}, len(b.columns))
+	}
 	if len(row) != len(b.columns) {
 		return nil, invalidAs("42601", "expected %d values, but found %d", len(b.columns), len(row))
 	}
 	b.texts = b.texts[:0]
 	size := 0
 	for column, c := range row {
+		if c.isDefault {
+			text, err := sqlrows.DefaultText(b.columns[column], b.now)
+			if err != nil {
+				return nil, err
+			}
+			b.texts = append(b.texts, text)
+			continue
+		}
 		c = b.withValue(c, column)
 		size += len(c.text)
 		if size > sqlrows.MaxBytes {
@@ -137,7 +150,7 @@ func (b *binder) isSpeltForDuckDB(text string, column arrow.DataType) bool {
 
 // textOf returns nil for a null, and for a value that only DuckDB can convert.
 func (b *binder) textOf(c constant, column int) []byte {
-	if c.isNull || b.isSpeltForDuckDB(c.text, b.columns[column].Type) {
+	if c.isNull || c.isDefault || b.isSpeltForDuckDB(c.text, b.columns[column].Type) {
 		return nil
 	}
 	if kind := b.columns[column].Type; c.own == (sqlType{name: "timestamptz"}) && kind.ID() == arrow.TIMESTAMP && !isZoned(kind) {

@@ -56,7 +56,7 @@ func (cw *constantWrite) changeByKey(ctx context.Context, a *Attempt, session Se
 	}
 	defer w.close()
 	c := &keyedChange{byKey: cw.byKey, write: w, assignedColumns: assigned, states: map[string]*keyState{}}
-	given, err := c.survey(func(visit func(arrow.RecordBatch) error) error { return cw.eachGiven(t, columns, session, sets, visit) })
+	given, err := c.survey(func(visit func(arrow.RecordBatch) error) error { return cw.eachGiven(a, t, columns, sets, visit) })
 	if err != nil {
 		return nil, cw.refuseOrDecline(err, noRowChanged)
 	}
@@ -90,13 +90,13 @@ func (k *byKey) check(t *tablecatalog.Table, given []arrow.Field) (assigned []st
 
 // eachGiven visits the statement's values as rows of a table, a batch at a time. Unless it inserts them, their other columns mean nothing.
 func (cw *constantWrite) eachGiven(
-	t *tablecatalog.Table, columns []arrow.Field, session Session, sets [][]pgtypes.Value, visit func(arrow.RecordBatch) error,
+	a *Attempt, t *tablecatalog.Table, columns []arrow.Field, sets [][]pgtypes.Value, visit func(arrow.RecordBatch) error,
 ) error {
 	schema := t.Newest().Schema
 	take := func(values arrow.RecordBatch) error {
 		converter, err := arrowcast.Retype(values.Schema(), arrowcast.Subset(schema, values.Schema()))
 		if cw.byKey.inserts {
-			converter, err = newRowConverter(values.Schema(), t, schema)
+			converter, err = a.newRowConverter(values.Schema(), t, schema)
 		}
 		if err != nil {
 			return err
@@ -107,7 +107,7 @@ func (cw *constantWrite) eachGiven(
 		}
 		return visit(arrowcast.Pad(rows, schema))
 	}
-	last, err := cw.convert(columns, session, sets, take)
+	last, err := cw.convert(columns, a.now, sets, take)
 	if err != nil || last.NumRows() == 0 {
 		return err
 	}

@@ -34,7 +34,7 @@ func parseKeyedUpdate(p *parser) *Direct {
 	values := list(p, ",", func() constant {
 		k.assigned = append(k.assigned, p.name())
 		p.expect("=")
-		return p.constant()
+		return p.assigned()
 	})
 	return keyedStatement(p, Update, table, k, values)
 }

@@ -89,7 +89,7 @@ func (a *Attempt) openChange(ctx context.Context, t *tablecatalog.Table, r Reque
 		return nil, invalid("the first column of the rows must be the index of an action")
 	}
 	c := &change{command: r.Command, log: newLogChange()}
-	if err := c.bind(t, r, schema); err != nil {
+	if err := c.bind(a, t, r, schema); err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(r.Actions, func(action Action) bool { return action.Removes }) {
@@ -120,15 +120,15 @@ func (s *Service) authorizeRemoval(ctx context.Context, t *tablecatalog.Table) e
 }
 
 // bind finds the columns of each action.
-func (c *change) bind(t *tablecatalog.Table, r Request, schema *arrow.Schema) (err error) {
-	for _, a := range r.Actions {
-		action := changeAction{removes: a.Removes}
-		if len(a.Columns) > 0 {
-			added, err := selectionOf(schema, a.Columns)
+func (c *change) bind(a *Attempt, t *tablecatalog.Table, r Request, schema *arrow.Schema) (err error) {
+	for _, given := range r.Actions {
+		action := changeAction{removes: given.Removes}
+		if len(given.Columns) > 0 {
+			added, err := selectionOf(schema, given.Columns)
 			if err != nil {
 				return err
 			}
-			if added.converter, err = newRowConverter(added.schema, t, t.Newest().Schema); err != nil {
+			if added.converter, err = a.newRowConverter(added.schema, t, t.Newest().Schema); err != nil {
 				return err
 			}
 			action.added = &added

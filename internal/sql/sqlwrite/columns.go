@@ -27,7 +27,7 @@ type columnDefinition struct {
 	name       string
 	declared   sqlType
 	isNotNull  bool
-	hasDefault bool
+	byDefault  declaredDefault
 	isComputed bool
 	locale     string   // the locale of its collation, or empty for the order of bytes
 	labels     []string // the labels of an enum
@@ -80,9 +80,9 @@ func (l *columnList) parseColumn(p *parser, column name) {
 		case p.take("primary", "key"):
 			l.setKey(p, []name{column})
 		case p.take("default"):
-			c.hasDefault = p.defaultValue()
+			c.byDefault = p.declaredDefault()
 		case p.takeIdentity():
-			c.hasDefault = true
+			c.byDefault = sequenceDefault
 			c.isNotNull = true
 		case p.take("generated", "always", "as"):
 			c.isComputed = true
@@ -146,16 +146,6 @@ func (l *columnList) setKey(p *parser, key []name) {
 	l.key = key
 }
 
-// defaultValue moves past the expression after DEFAULT, and reports whether it is other than null.
-func (p *parser) defaultValue() bool {
-	isNull := p.take("null")
-	if !isNull && (p.text == "" || p.is(",", ")")) {
-		p.unexpected()
-	}
-	p.skipExpression("constraint", "not", "null", "primary", "unique", "check", "references", "collate", "generated")
-	return !isNull
-}
-
 func (p *parser) takeIdentity() bool {
 	found := p.take("generated", "always", "as", "identity") || p.take("generated", "by", "default", "as", "identity")
 	if found && p.is("(") {
@@ -189,7 +179,7 @@ const (
 	withoutPrecision caveat = "a numeric without a precision becomes numeric(38, 9)"
 	withoutRounding  caveat = "times keep their microseconds instead of being rounded"
 	asText           caveat = "a type that tables lack is stored as text, so some comparisons need a cast"
-	withoutDefault   caveat = "defaults and sequences are not applied, so every write must give the value"
+	withoutDefault   caveat = "sequences and computed defaults are not applied, so every write must give the value"
 	leftOut          caveat = "a generated column is left out of the table"
 )
 
@@ -213,8 +203,14 @@ func (l columnList) fields(session Session) (fields []arrow.Field, warnings []st
 			field = arrowcast.WithDeclared(field, declared)
 		}
 		field.Nullable = !c.isNotNull
-		if c.hasDefault {
-			field = arrowcast.WithDefault(field, true)
+		d, err := c.byDefault.resolve(field, session)
+		if err != nil {
+			return nil, nil, err
+		}
+		if d != (arrowcast.Default{}) {
+			field = arrowcast.WithDefault(field, d)
+		}
+		if d.IsUnsupported {
 			affected[withoutDefault] = append(affected[withoutDefault], c.name)
 		}
 		fields = append(fields, field)

@@ -21,7 +21,8 @@ import (
 type constant struct {
 	text      string
 	isNull    bool
-	parameter int // its number, or 0
+	isDefault bool // the word DEFAULT
+	parameter int  // its number, or 0
 	// own is the type before the cast. A text in quotes has none.
 	own, cast sqlType
 }
@@ -31,6 +32,14 @@ func (p *parser) constant() constant {
 		return p.array()
 	}
 	return p.scalar()
+}
+
+// assigned reads a value that a column gets.
+func (p *parser) assigned() constant {
+	if p.take("default") {
+		return constant{isDefault: true}
+	}
+	return p.constant()
 }
 
 // inZone turns an instant with an offset into the time that a zone's clocks show, as PostgreSQL does for a column without a zone.
@@ -98,8 +107,6 @@ func (p *parser) scalar() (c constant) {
 		p.next()
 		c.text = p.quotedText()
 		c.own.name = bitLiteral
-	case p.is("default"):
-		p.fail(errDefaultValue)
 	case p.take("null"):
 		c.isNull = true
 	case p.is("true", "false"):

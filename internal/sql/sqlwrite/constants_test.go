@@ -199,5 +199,5 @@ func TestAnInsertPassesOnEachBatchBeforeItConvertsMoreRows(t *testing.T) {
 }
 
 func (cw *constantWrite) convertOnce(columns []arrow.Field, session Session, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
-	return cw.convert(columns, session, [][]pgtypes.Value{session.Parameters}, take)
+	return cw.convert(columns, time.Now().In(session.zone()), [][]pgtypes.Value{session.Parameters}, take)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -60,16 +61,10 @@ type constantWrite struct {
 	byKey *byKey
 }
 
-var errDefaultValue = unsupported("tables apply no defaults; give a value or NULL in place of DEFAULT")
-
 // parseInsert returns nil for any other INSERT.
 func parseInsert(p *parser) *Direct {
 	cw := &constantWrite{into: p.destination(), isPostgres: p.isPostgres}
 	p.take("overriding", "system", "value") // which is all that a table does with an identity
-	if p.is("default") {
-		p.fail(errDefaultValue)
-	}
-	p.expect("values")
 	values := *p
 	cw.isLong = len(values.rest) > filter.MaxBytes
 	cw.rows = func(yield func([]constant) bool) {
@@ -86,24 +81,26 @@ func parseInsert(p *parser) *Direct {
 		cw.byKey = parseConflict(p)
 	}
 	p.end()
-	if errors.Is(p.err, errDefaultValue) { // which a worker would refuse too, without the reason
-		return &Direct{Command: Insert, err: p.err}
-	}
 	if p.err != nil {
 		return nil
 	}
 	return d
 }
 
-// rows reads the rows of VALUES. Each is valid until the next.
+// rows reads VALUES and its rows. Each is valid until the next. The row of DEFAULT VALUES is nil.
 func (p *parser) rows() iter.Seq[[]constant] {
 	return func(yield func([]constant) bool) {
+		if p.take("default", "values") {
+			yield(nil)
+			return
+		}
+		p.expect("values")
 		var row []constant
 		for hasMore := true; hasMore; {
 			p.expect("(")
-			row = append(row[:0], p.constant())
+			row = append(row[:0], p.assigned())
 			for len(row) < maxItems && p.take(",") {
-				row = append(row, p.constant())
+				row = append(row, p.assigned())
 			}
 			p.expect(")")
 			hasMore = yield(row) && p.take(",")
@@ -138,6 +135,7 @@ func (cw *constantWrite) refuseOrDecline(err error, outcome string) error {
 // run returns the number of rows for each set of parameters.
 func (cw *constantWrite) run(ctx context.Context, s *Service, session Session, sets [][]pgtypes.Value) (counts []int64, err error) {
 	err = s.Retry(ctx, noWorker{}, func(ctx context.Context, a *Attempt) (err error) {
+		a.now = a.now.In(session.zone())
 		if cw.byKey != nil {
 			counts, err = cw.changeByKey(ctx, a, session, sets)
 			return err
@@ -163,7 +161,7 @@ func (cw *constantWrite) insert(ctx context.Context, a *Attempt, session Session
 		return 0, err
 	}
 	hasSeveral := false
-	last, err := cw.convert(columns, session, sets, func(arrow.RecordBatch) error {
+	last, err := cw.convert(columns, a.now, sets, func(arrow.RecordBatch) error {
 		hasSeveral = true
 		return context.Cause(ctx)
 	})
@@ -176,7 +174,7 @@ func (cw *constantWrite) insert(ctx context.Context, a *Attempt, session Session
 	}
 	add := func(rows arrow.RecordBatch) error { return session.add(ctx, write, rows) }
 	if hasSeveral {
-		last, err = cw.convert(columns, session, sets, add)
+		last, err = cw.convert(columns, a.now, sets, add)
 		if err != nil {
 			return write.Finish(err)
 		}
@@ -191,10 +189,11 @@ func (s Session) add(ctx context.Context, write Statement, rows arrow.RecordBatc
 	return write.Add(rows)
 }
 
-// convert passes each full batch to take, and returns the remaining rows, which may be none.
-func (cw *constantWrite) convert(columns []arrow.Field, session Session, sets [][]pgtypes.Value, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
-	builder := sqlrows.NewBuilder(columns, session.Zone)
-	binder := newBinder(columns, session.Zone, cw.isPostgres)
+// convert passes each full batch to take, and returns the remaining rows, which may be none. now is in the session's zone.
+func (cw *constantWrite) convert(columns []arrow.Field, now time.Time, sets [][]pgtypes.Value, take func(arrow.RecordBatch) error) (arrow.RecordBatch, error) {
+	builder := sqlrows.NewBuilder(columns, now.Location())
+	binder := newBinder(columns, now.Location(), cw.isPostgres)
+	binder.now = now
 	var number int64
 	size := 0
 	for parameters, row := range cw.rowsOfSets(sets) {

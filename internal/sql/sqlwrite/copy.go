@@ -51,7 +51,9 @@ func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64
 		newBuilder = sqlrows.NewBinaryBuilder
 	}
 	builder := newBuilder(columns, session.Zone)
-	write, err := s.firstAttempt().openInsert(ctx, t, builder.Schema(), false)
+	attempt := s.firstAttempt()
+	attempt.now = attempt.now.In(session.zone())
+	write, err := attempt.openInsert(ctx, t, builder.Schema(), false)
 	if err != nil {
 		return 0, err
 	}

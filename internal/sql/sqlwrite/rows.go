@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
-	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
@@ -26,11 +25,7 @@ type rowWrite struct {
 
 func (s *Service) newRowWrite(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (_ *rowWrite, err error) {
 	w := &rowWrite{ctx: ctx, table: t}
-	if err := arrowcast.CheckDefaults(schema, t.Newest().Schema); err != nil {
-		return nil, err
-	}
-	// SQL writes most constants as text or decimals, whatever their column is.
-	w.converter, err = arrowcast.Retype(schema, routing.WriteSchema(t.Options, t.Newest().Schema, schema))
+	w.converter, err = s.firstAttempt().newRowConverter(schema, t, insertedColumns(t, schema))
 	if err != nil {
 		return nil, err
 	}

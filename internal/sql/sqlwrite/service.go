@@ -17,6 +17,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -105,6 +106,8 @@ type Options struct {
 	// SortDir holds the temporary files in which the keys of large statements are sorted. If it is empty, memory does.
 	SortDir string
 	Log     *slog.Logger
+	// Now returns the time of day, for the columns that have it as their default. If it is nil, the machine's clock does.
+	Now func() time.Time
 	// Names is shared with others that create unfinished tables in this process. It may be nil.
 	Names *UnfinishedNames
 }
@@ -130,6 +133,9 @@ func New(o Options) *Service {
 	const resumedLoads = 2
 	if o.Names == nil {
 		o.Names = NewUnfinishedNames(o.NodeID)
+	}
+	if o.Now == nil {
+		o.Now = time.Now
 	}
 	s := &Service{o: o, commits: newCommits(), resumed: budget.New(resumedLoads)}
 	s.jobs = s.newJobs()

@@ -121,7 +121,7 @@ func TestStatementsDefineAndFillTables(t *testing.T) {
 			"create unique index on absent (n)", "not found",
 			"create table u (a strng)", "42704",
 			"alter table goods add m int not null", "0A000",
-			"alter table goods add m int default 0", "0A000",
+			"alter table goods add m serial", "0A000",
 			"alter table goods add primary key (n)", "42P16",
 		)
 		require.Equal(t, []string{"shop.goods"}, r.tables())
@@ -129,12 +129,12 @@ func TestStatementsDefineAndFillTables(t *testing.T) {
 	})
 }
 
-func TestADefaultNeverBecomesANull(t *testing.T) {
+func TestADefaultThatIsNotAppliedNeverBecomesANull(t *testing.T) {
 	for name, key := range map[string]string{"log": "", "keyed": "primary key"} {
 		t.Run(name, func(t *testing.T) {
 			withTables(t, func(t *testing.T, r *rig) {
 				r.expect(
-					"create table t (id int "+key+", a int default 7, b uuid)", ok,
+					"create table t (id int "+key+", a int default 3 + 4, b uuid)", ok,
 					"insert into t (id, b) values (1, null)", "invalid",
 					"insert into t values (1, default, null)", "0A000",
 					"insert into t default values", "0A000",

@@ -53,7 +53,8 @@ func (c typeCreation) run(ctx context.Context, _ *Service, session Session) erro
 	types := session.Types
 	full := c.name.schemaForNew(session).text + "." + c.name.table().text
 	base := session.withBaseType(c.definition.columns[0])
-	labelBytes := types.labelBytes
+	base.byDefault = base.byDefault.detached()
+	labelBytes := types.labelBytes + len(base.byDefault.value.text)
 	for _, label := range base.labels {
 		const headerBytes = 16
 		labelBytes += headerBytes + len(label)
@@ -94,7 +95,7 @@ func (s Session) withBaseType(c columnDefinition) columnDefinition {
 	switch {
 	case !c.declared.isArray:
 		c.isNotNull = c.isNotNull || base.isNotNull
-		c.hasDefault = c.hasDefault || base.hasDefault
+		c.byDefault = cmp.Or(c.byDefault, base.byDefault)
 	case base.declared.isArray:
 		base = columnDefinition{declared: sqlType{name: otherType}}
 	default:
@@ -108,7 +109,7 @@ func (s Session) withBaseType(c columnDefinition) columnDefinition {
 
 func (s Session) userType(typeName string) (_ columnDefinition, found bool) {
 	if integer, isSerial := serialTypes[typeName]; isSerial {
-		return columnDefinition{declared: sqlType{name: integer}, isNotNull: true, hasDefault: true}, true
+		return columnDefinition{declared: sqlType{name: integer}, isNotNull: true, byDefault: sequenceDefault}, true
 	}
 	if s.Types == nil || plainTypes[typeName] != nil {
 		return columnDefinition{}, false

@@ -253,11 +253,11 @@ func TestIngest_RecordsThatRetentionOvertookAreReported(t *testing.T) {
 	})
 }
 
-func TestIngest_ADeclaredDefaultStopsItUntilThatIsDropped(t *testing.T) {
+func TestIngest_AComputedDefaultStopsItUntilThatIsDropped(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
 		declareDefault := func(hasDefault bool) {
-			column := arrowcast.WithDefault(arrow.Field{Name: "n", Type: arrow.PrimitiveTypes.Int64, Nullable: true}, hasDefault)
+			column := arrowcast.WithDefault(arrow.Field{Name: "n", Type: arrow.PrimitiveTypes.Int64, Nullable: true}, arrowcast.Default{IsUnsupported: hasDefault})
 			widen := protocol.Schema{Schema: arrow.NewSchema([]arrow.Field{column}, nil)}
 			r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: widen}))
 		}

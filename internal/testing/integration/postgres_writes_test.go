@@ -111,7 +111,7 @@ func TestPostgres_ADumpLoadsWithItsKeysUnlessTheyRepeat(t *testing.T) {
 	require.Regexp(t, `"Oslo".* has all its rows, and no primary key from this statement \(SQLSTATE 23505`, err)
 	f.expect(
 		"alter table only public.city add constraint city_pkey primary key (id)", "[]", "insert into public.city values (2, 'Bergen')", "23505",
-		"insert into public.city (id) values (3)", "42000", "select name from public.city order by id", "[[Oslo] [Oslo]]", "show search_path", "[[]]",
+		"insert into public.city (id) values (3)", "[]", "select name from public.city order by id", "[[Oslo] [Oslo] []]", "show search_path", "[[]]",
 	)
 }
 

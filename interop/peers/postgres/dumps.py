@@ -179,13 +179,14 @@ class Dumps(Scene):
         errors = [line for line in told.splitlines() if "ERROR" in line]
         self.assertRegex("\n".join(errors), r"^.*(BEGIN ATOMIC.*\n.*partition|partition.*\n.*BEGIN ATOMIC).*$")
         self.assert_same_rows("event", "(select id, note, code, ticket from item) as kept")
-        for statement in "insert into item (id, {}) values (2, '1', '1')", "insert into item (id, {}) select 2, '1', '1'", "copy item (id, {}) from stdin":
-            for given in "note, code", "note, ticket", "code, ticket":
-                self.assertRaisesRegex(psycopg.Error, "its default is not applied", self.ours.execute, statement.format(given))
+        for source in "values (2, '1', '1')", "select 2, '1', '1'":
+            self.assertRaisesRegex(psycopg.Error, "its default is not applied", self.ours.execute, f"insert into item (id, note, code) {source}")
+        self.assertRaisesRegex(psycopg.Error, "its default is not applied", self.ours.execute, "copy item (id, note, code) from stdin")
         self.assertRaises(psycopg.Error, self.ours.execute, "insert into item values (2, default, default, default)")
         self.assertIn("its default is not applied", self.server.run("write", "public.item", stdin="id\n2\n", code=1))
         self.assertRaisesRegex(tidemark.Error, "the default of that column is not applied", self.db.write, "public.item", [{"id": 2}])
         self.assertEqual(self.ours.execute("select id from item").fetchall(), [(1,)])
+        self.assertEqual(self.ours.execute("insert into item (id, ticket) values (2, 2) returning note, code").fetchall(), [("x", "none")])
 
 
 if __name__ == "__main__":

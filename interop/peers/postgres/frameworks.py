@@ -241,7 +241,7 @@ class Frameworks(Scene):
             yield server.query("select * from notes")
             if server is self.ours:
                 session.add(Note(text="without an id"))
-                self.assertRaisesRegex(sa.exc.DBAPIError, "sequences are not applied", session.commit)
+                self.assertRaisesRegex(sa.exc.DBAPIError, "its default is not applied", session.commit)
         base.metadata.drop_all(engine)
 
     def test_sqlalchemy_changes_rows_with_autocommit(self) -> None:
@@ -297,7 +297,7 @@ class Frameworks(Scene):
         self.assertEqual(ours, theirs)
         self.assertEqual(len(ours[-1][1]), 4)
         self.assertRaisesRegex(NotSupportedError, "cannot lock rows", Plane.objects.update_or_create, tailnum="N2", defaults={"seats": 0})
-        self.assertRaisesRegex(DatabaseError, "sequences are not applied", MigrationRecorder(connections["default"]).record_applied, "fleet", "first")
+        self.assertRaisesRegex(DatabaseError, "its default is not applied", MigrationRecorder(connections["default"]).record_applied, "fleet", "first")
 
 
 if __name__ == "__main__":

@@ -208,8 +208,8 @@ func checkFollows(def Definition, schemaID int16) error {
 	if err != nil {
 		return err
 	}
-	if def.newest().Renumbers(version) {
-		return ErrWidened
+	if def.outdates(schemaID) {
+		return ErrNeedsRewrite
 	}
 	return CheckChange(version, def.newest())
 }

@@ -62,7 +62,7 @@ func Blank(storage Storage, pointer string) *Table {
 
 // isSound reports whether a file of the current snapshot can stay as it is.
 func (s *Survey) isSound(f *dataFile) bool {
-	if s.def.renumbersSince(int16(s.metadata.CurrentSchemaID)) { // the repair then also does the rewrite that is due
+	if s.def.outdates(int16(s.metadata.CurrentSchemaID)) { // the repair then also does the rewrite that is due
 		return false
 	}
 	table := Table{storage: s.storage}

@@ -13,18 +13,19 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 )
 
-// ErrWidened is a commit with a schema in which a column has a new field id that some files lack. See [Rewrite].
-var ErrWidened = errors.New("a column was widened, and files with its old type must be rewritten first")
+// ErrNeedsRewrite is a commit with a schema under which engines would misread some files. See [Rewrite].
+var ErrNeedsRewrite = errors.New("a column was widened or added with a default, and the older files must be rewritten first")
 
 // NeedsRewrite reports whether the next commit must be that of a [Rewrite]. t may be nil.
 func (t *Table) NeedsRewrite(def Definition) bool {
-	return t != nil && t.pointer != "" && def.renumbersSince(int16(t.metadata.CurrentSchemaID))
+	return t != nil && t.pointer != "" && def.outdates(int16(t.metadata.CurrentSchemaID))
 }
 
-// renumbersSince reports whether a field of a version has another id in the newest.
-func (d Definition) renumbersSince(schemaID int16) bool {
+// outdates reports whether engines would see null in place of some values if they read a file of a version under the newest: a field
+// has another id, or was added with a default, which Iceberg's format 2 cannot state.
+func (d Definition) outdates(schemaID int16) bool {
 	version, err := d.version(schemaID)
-	return err == nil && d.newest().Renumbers(version)
+	return err == nil && (d.newest().Renumbers(version) || d.newest().Fills(version))
 }
 
 // FilesWithDroppedColumns returns the names of the data files that have values of a column or field that the newest schema lacks. It
@@ -55,9 +56,9 @@ func (t *Table) FilesWithDroppedColumns(ctx context.Context, def Definition) (ma
 	return names, nil
 }
 
-// Rewrite replaces the files that have a column of a type that engines cannot read as its new one. In the new files the column has
-// a new field id. One commit swaps them all and sets the schema, so no snapshot has a file that lacks the id of its schema. It is
-// not safe for concurrent use.
+// Rewrite replaces the files that have a column of a type that engines cannot read as its new one, and those that lack a column
+// with a default. In the new files a widened column has a new field id. One commit swaps them all and sets the schema, so no snapshot
+// has a file that lacks values of its schema. It is not safe for concurrent use.
 type Rewrite struct {
 	table *Table
 	def   Definition
@@ -72,7 +73,7 @@ func (t *Table) NewRewrite(def Definition) *Rewrite {
 
 // Continues reports whether the work done so far is valid for a table and its definition. r may be nil.
 func (r *Rewrite) Continues(t *Table, def Definition) bool {
-	return r != nil && r.table.storage.Prefix == t.storage.Prefix && r.table.pointer == t.pointer && !def.renumbersSince(r.def.newest().ID)
+	return r != nil && r.table.storage.Prefix == t.storage.Prefix && r.table.pointer == t.pointer && !def.outdates(r.def.newest().ID)
 }
 
 // Admit runs the decoding or rewriting of a file of so many bytes once there is memory for it.
@@ -111,7 +112,7 @@ func (r *Rewrite) replace(ctx context.Context, b Bucket, c candidate) error {
 	if err != nil {
 		return err
 	}
-	if checkFollows(r.def, footer.SchemaID) == nil { // it is older than the column
+	if checkFollows(r.def, footer.SchemaID) == nil { // engines read it correctly as it is
 		r.replacements[c.run.first] = nil
 		return nil
 	}

@@ -159,24 +159,26 @@ func (c *Converter) convert(rows arrow.RecordBatch, from, to int64) (_ arrow.Rec
 	var indices []int32
 	for i, m := range c.row.Children {
 		f := c.to.Field(i)
+		g.column = f.Name
 		var column arrow.Array
 		if m.Source >= 0 {
 			column = rows.Column(m.Source)
 		} else {
 			column = array.NewNull(int(to))
 		}
-		if !m.Moves() && arrow.TypeEqual(column.DataType(), f.Type) {
+		switch {
+		case m.Default != nil:
+			columns[i] = array.MakeFromData(g.repeat(f.Type, m.Default, g.indices(int(to-from))))
+		case !m.Moves() && arrow.TypeEqual(column.DataType(), f.Type):
 			columns[i] = array.NewSlice(column, from, to)
-		} else {
+		default:
 			if indices == nil {
 				indices = appendRange(g.indices(int(to - from))[:0], from, to)
 			}
-			g.column = f.Name
 			columns[i] = array.MakeFromData(g.gather(column, f.Type, m, indices))
 		}
 		defer columns[i].Release()
 		if c.rules != nil && c.rules[i] != nil {
-			g.column = f.Name
 			columns[i] = g.applyRule(c.rules[i], columns[i], c.mode)
 		}
 		if err := checkNulls(f, columns[i], from); err != nil {

@@ -269,6 +269,15 @@ func (g *gatherer) child(source arrow.Array, f arrow.Field, m rowcodec.Mapping, 
 	return data
 }
 
+// repeat gives an encoded value to each index that selects one.
+func (g *gatherer) repeat(t arrow.DataType, value []byte, indices []int32) arrow.ArrayData {
+	first := g.indices(len(indices))
+	for i, at := range indices {
+		first[i] = min(at, 0)
+	}
+	return g.gather(Repeat(t, value, 1), t, rowcodec.Mapping{}, first)
+}
+
 func (g *gatherer) fields(source *array.Struct, to *arrow.StructType, m rowcodec.Mapping, indices []int32) (children []arrow.ArrayData) {
 	inner := g.indices(len(indices))
 	for i, at := range indices {
@@ -278,6 +287,10 @@ func (g *gatherer) fields(source *array.Struct, to *arrow.StructType, m rowcodec
 		}
 	}
 	for i, f := range to.Fields() {
+		if value := m.Child(i).Default; value != nil {
+			children = append(children, g.repeat(f.Type, value, inner))
+			continue
+		}
 		var field arrow.Array = array.NewNull(source.Len())
 		if at := m.Child(i).Source; at >= 0 {
 			field = source.Field(at)

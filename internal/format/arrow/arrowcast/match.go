@@ -21,7 +21,8 @@ func describe(parent, name string) string {
 
 // matcher has the rules by which fields are matched.
 type matcher struct {
-	text bool // any type matches text
+	text  bool   // any type matches text
+	write *Write // nil unless missing fields get their defaults
 }
 
 // matchNames maps the plain columns of a row, or the fields of a struct. parent is empty or a path that ends with a dot.
@@ -50,12 +51,18 @@ func (r matcher) matchNames(from, to []arrow.Field, parent string) (rowcodec.Map
 		m.Children[at] = child
 	}
 	for i, f := range to {
-		if m.Children[i].Source >= 0 || f.Nullable {
+		if m.Children[i].Source >= 0 {
+			continue
+		}
+		if r.write != nil && (parent != "" || !slices.Contains(r.write.Key, f.Name)) {
+			m.Children[i].Default = r.write.ValueOf(f)
+		}
+		if m.Children[i].Default != nil || f.Nullable {
 			continue
 		}
 		advice := ""
-		if hasDefault, _ := HasDefault(f); hasDefault {
-			advice = "; defaults and sequences are not applied, so give its values"
+		if DefaultOf(f) != (Default{}) {
+			advice = "; its default is not applied, so give its values"
 		}
 		return m, refused(ErrNull, "%s is missing and cannot be null%s", describe(parent, f.Name), advice)
 	}
@@ -139,17 +146,24 @@ func (s siblings) children(at int) siblings {
 	return siblings{s.version, s.version.Nested[s.ids[at]], Children(s.fields[at].Type)}
 }
 
+// position returns where a field is, or -1. It is usually where it is in another version.
+func (s siblings) position(id int32, expected int) int {
+	if expected < len(s.ids) && s.ids[expected] == id {
+		return expected
+	}
+	return slices.Index(s.ids, id)
+}
+
 func matchIDs(from, to siblings) (m rowcodec.Mapping) {
 	kept := make([]bool, len(from.ids))
 	for i, id := range to.ids {
-		source := i
-		if i >= len(from.ids) || from.ids[i] != id {
-			source = slices.Index(from.ids, id)
-		}
+		source := from.position(id, i)
 		var child rowcodec.Mapping
 		if source >= 0 {
 			kept[source] = true
 			child = matchField(from, source, to, i)
+		} else {
+			child.Default = to.version.InitialFor(id, from.version.ID)
 		}
 		child.Source = source
 		m.Children = append(m.Children, child)

@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 )
 
-// After returns v with the BeforeText and LakeIDs that it has as the successor of another version.
+// After returns v with the BeforeText, LakeIDs and Initials that it has as the successor of another version.
 func (v Version) After(previous Version) Version {
 	v = v.withLakeIDs(previous.LakeIDs)
 	v.BeforeText = previous.BeforeText
@@ -31,7 +31,7 @@ func (v Version) After(previous Version) Version {
 		maps.Copy(extended, v.BeforeText)
 		v.BeforeText = extended
 	}
-	return v
+	return v.withInitials(previous)
 }
 
 // needsFormatting reports whether a type has values that are not strings.

@@ -19,6 +19,8 @@ type Version struct {
 	BeforeText map[int32]Version
 	// LakeIDs has, by id, the fields that have another id in a lake, where engines see them with a new type.
 	LakeIDs map[int32]int32
+	// Initials has, by id, the fields that were added with a default.
+	Initials map[int32]Initial
 }
 
 // Select returns the named columns in the given order, or all if there are no names.
@@ -46,7 +48,9 @@ func (v Version) At(positions []int) Version {
 	for i, at := range positions {
 		fields[i], ids[i] = v.Schema.Field(at), v.Fields[at]
 	}
-	return Version{ID: v.ID, Schema: arrow.NewSchema(fields, nil), Fields: ids, Nested: v.Nested, BeforeText: v.BeforeText, LakeIDs: v.LakeIDs}
+	v.Schema = arrow.NewSchema(fields, nil)
+	v.Fields = ids
+	return v
 }
 
 // Positions returns where v has each column of other, or -1.
@@ -78,7 +82,8 @@ func WithMetadata(f arrow.Field, key, value string) arrow.Field {
 	return f
 }
 
-// ByID converts between versions: added columns and fields are null, dropped ones left out, widened ones cast.
+// ByID converts between versions: added columns and fields are null or have their [Initial], dropped ones are left out, and widened
+// ones are cast.
 func ByID(from, to Version) *Converter { return &Converter{to: to.Schema, row: MapIDs(from, to)} }
 
 // Lossless is [ByID] for rows that are being written: a value of a column or field that to lacks is an [ErrDropped].

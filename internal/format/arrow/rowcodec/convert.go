@@ -9,8 +9,10 @@ import (
 
 // Mapping says where a field of a converted value comes from.
 type Mapping struct {
-	// Source is the field's position in the parent that is converted, or -1 for null.
+	// Source is the field's position in the parent that is converted, or -1 if that lacks it.
 	Source int
+	// Default is the value of a field that the parent lacks, encoded as by [Values], or nil for null.
+	Default []byte
 	// Children has a mapping for each of the target type's fields. Without it they keep their positions.
 	Children []Mapping
 	// Dropped has the positions of the source's fields that the target lacks.
@@ -102,7 +104,7 @@ func structConverter(from, to []arrow.Field, m Mapping) Converter {
 			if source := m.Child(i).Source; source >= 0 {
 				dst, err = fields[i](dst, values[source])
 			} else {
-				dst = AppendCell(dst, nil)
+				dst = AppendCell(dst, m.Child(i).Default)
 			}
 		}
 		return dst, err

@@ -38,11 +38,12 @@ func newAvroPlan(s *schema.Schema, name string, g guide) *plan {
 }
 
 type avroCompiler struct {
-	guide  guide
-	texts  map[*avrotype.Type]*textReaders[*avroNode]
-	open   []*avrotype.Type // the records around the current type
-	fields int
-	flat   bool // every nested record becomes text
+	guide   guide
+	texts   map[*avrotype.Type]*textReaders[*avroNode]
+	open    []*avrotype.Type // the records around the current type
+	fields  int
+	flat    bool // every nested record becomes text
+	isProbe bool // it compiles a type only to decode a default
 }
 
 // connectMetadata keeps what Kafka Connect's converters say about a type.
@@ -184,12 +185,10 @@ func (c *avroCompiler) nested(name string, types avroLineage, at place, metadata
 	var columns []*column
 	c.open = append(c.open, t, types.versions[types.latest()])
 	for _, member := range c.membersOf(types, at) {
-		child := c.node(member.name, member.types, c.guide.field(at, member.name), depth+1)
-		columns = append(columns, child.column)
-		if member.absent {
-			child = &avroNode{kind: avroDefault, column: child.column, children: []*avroNode{child}, value: member.value}
+		if child := c.member(types, member, c.guide.field(at, member.name), depth+1); child != nil {
+			columns = append(columns, child.column)
+			n.children = append(n.children, child)
 		}
-		n.children = append(n.children, child)
 	}
 	c.open = c.open[:len(c.open)-2]
 	n.column = structColumn(name, metadata, columns)

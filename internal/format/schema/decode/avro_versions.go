@@ -150,19 +150,19 @@ func isText(t *avrotype.Type) bool {
 
 // avroMember is a field of a record's struct.
 type avroMember struct {
-	name  string
-	types avroLineage
-	// absent says that only later versions have the field. value is then the encoding of its default.
+	name   string
+	fields lineage[*avrotype.Field]
+	types  avroLineage
+	// absent says that only later versions have the field.
 	absent bool
-	value  []byte
 }
 
 // membersOf returns the fields of a record, and then those of its latest version that it lacks and that have a default.
 func (c *avroCompiler) membersOf(records avroLineage, at place) []avroMember {
-	const maxDefaultBytes = 64 << 10
 	var members []avroMember
 	var names [][]string
 	add := func(member avroMember, fields lineage[*avrotype.Field]) {
+		member.fields = fields
 		member.types = each(fields, func(f *avrotype.Field) *avrotype.Type { return f.Type })
 		members = append(members, member)
 		names = append(names, candidates(fields, func(f *avrotype.Field) string { return f.Name }))
@@ -177,18 +177,15 @@ func (c *avroCompiler) membersOf(records avroLineage, at place) []avroMember {
 	for i := 0; latest.self != records.self && i < len(latest.own().Fields); i++ {
 		f := &latest.own().Fields[i]
 		fields := follow(latest, f, pairs.find)
-		staysNull := f.Default == nil || c.guide.to.NoDefaults
-		if fields.versions[records.self] != nil || own[f.Name] || (staysNull && len(own) > 0) {
-			continue
-		}
-		if value, err := avroresolve.Default(*f, maxDefaultBytes); err == nil {
-			add(avroMember{absent: true, value: value}, fields)
+		isAbsent := fields.versions[records.self] == nil && !own[f.Name]
+		if isAbsent && f.HasDefault && (f.Default != nil || len(own) == 0) {
+			add(avroMember{absent: true}, fields)
 		}
 	}
 	for i, name := range at.names(names) {
 		members[i].name = name
 	}
-	return members
+	return slices.DeleteFunc(members, func(m avroMember) bool { return m.absent && len(own) > 0 && !c.guide.takesAbsent(at.field(m.name)) })
 }
 
 // fieldPairs pairs the fields of a record's neighbouring versions, the later as the reader of the earlier.

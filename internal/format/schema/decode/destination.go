@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/schema"
 )
 
@@ -22,16 +23,20 @@ type Destination struct {
 	// Coarse names the columns whose unit cannot change. Unless that is nanoseconds, their times lose the digits below a
 	// microsecond, which [Run.Cut] reports.
 	Coarse []string
-	// NoDefaults leaves out the fields that only later versions have, so that they are null as in the rows that are stored already.
-	// A record without any field still gets them, since a struct needs one.
-	NoDefaults bool
+	// HasFixedColumns leaves out a field that only later versions have, unless it is among Columns. A record without any field still
+	// gets it, since a struct needs one.
+	HasFixedColumns bool
+	// MarksAllDefaults is for Avro without a Subject, of which any field may be new.
+	MarksAllDefaults bool
 }
 
 // SetDestination makes [Decoder.Next] give each field the name and form that the table has for it under any version of the subject,
-// and otherwise those of the latest version. Fields that only the latest has get their defaults.
+// and otherwise those of the latest version. Fields that only the latest has get their defaults. A field that some version has
+// added also has its default in its metadata, as [arrowcast.DefaultOf] reads it.
 func (d *Decoder) SetDestination(to Destination) {
 	was := d.destination
-	if to.Subject == was.Subject && to.NoDefaults == was.NoDefaults && slices.Equal(to.Coarse, was.Coarse) && slices.EqualFunc(to.Columns, was.Columns, arrow.Field.Equal) {
+	sameRules := to.Subject == was.Subject && to.HasFixedColumns == was.HasFixedColumns && to.MarksAllDefaults == was.MarksAllDefaults
+	if sameRules && slices.Equal(to.Coarse, was.Coarse) && slices.EqualFunc(to.Columns, was.Columns, arrow.Field.Equal) {
 		return
 	}
 	d.destination = to
@@ -44,6 +49,8 @@ type place struct {
 	column arrow.DataType // nil if the table has none there
 	path   string         // tells it from all others
 	coarse bool
+	// defaultJSON is the constant default of the table's field, or empty.
+	defaultJSON string
 }
 
 func (p place) is(id arrow.Type) bool { return p.column != nil && p.column.ID() == id }
@@ -55,18 +62,16 @@ func (p place) countsNanoseconds() bool {
 
 // field returns the place of a struct's field.
 func (p place) field(name string) place {
-	var column arrow.DataType
+	var f arrow.Field
 	if parent, ok := p.column.(*arrow.StructType); ok {
-		if f, found := parent.FieldByName(name); found {
-			column = f.Type
-		}
+		f, _ = parent.FieldByName(name)
 	}
 	const longestPath = 200 // each field below would repeat a long one
 	path := p.path + "." + name
 	if len(path) > longestPath {
 		path = fmt.Sprintf("%x", sha256.Sum256([]byte(path)))
 	}
-	return place{column: column, path: path, coarse: p.coarse}
+	return place{column: f.Type, path: path, coarse: p.coarse, defaultJSON: arrowcast.DefaultOf(f).JSON}
 }
 
 // element returns the place of the elements of a list, or of the values of a map.

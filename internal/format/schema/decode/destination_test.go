@@ -12,15 +12,15 @@ import (
 
 // arrival is a value of one version, and what it becomes for a table.
 type arrival struct {
-	noDefaults bool
-	versions   []string
-	id         int32
-	value      string
-	table      string // empty if there is none
-	columns    string
-	row        string
-	keepsUnits bool
-	isCut      bool
+	hasFixedColumns bool
+	versions        []string
+	id              int32
+	value           string
+	table           string // empty if there is none
+	columns         string
+	row             string
+	keepsUnits      bool
+	isCut           bool
 }
 
 func checkArrivals(t *testing.T, format schema.Format, whole func(string) string, arrivals []arrival) {
@@ -38,7 +38,7 @@ func checkArrivals(t *testing.T, format schema.Format, whole func(string) string
 			to.Coarse = []string{"v"}
 		}
 		d := decode.New(r, decode.Options{})
-		to.NoDefaults = a.noDefaults
+		to.HasFixedColumns = a.hasFixedColumns
 		d.SetDestination(to)
 		require.Equal(t, outcome{records: []string{a.row}, columns: []string{a.columns}}, decodeAll(t, d, r.json(t, a.id, "", a.value)), "%+v", a)
 		run, err := d.Next(t.Context(), []decode.Record{r.json(t, a.id, "", a.value)})
@@ -73,13 +73,13 @@ func TestAvroVersionsShareTheirColumns(t *testing.T) {
 	})
 }
 
-func TestAFieldOfALaterVersionCanStayNull(t *testing.T) {
+func TestAFieldOfALaterVersionIsLeftOutOfFixedColumns(t *testing.T) {
 	checkArrivals(t, schema.Avro, recordOf, []arrival{{
 		versions: []string{typed(`"int"`), typed(`"int"`) + `,{"name":"d","type":"int","default":7}`},
-		id:       1, value: `{"v":1}`, noDefaults: true, columns: "v int32", row: `{"v":1}`,
+		id:       1, value: `{"v":1}`, hasFixedColumns: true, columns: "v int32", row: `{"v":1}`,
 	}})
 	checkArrivals(t, schema.Protobuf, messageOf, []arrival{{
-		versions: []string{`int32 v = 1;`, `int32 v = 1; string d = 2;`}, id: 1, value: `{"v":1}`, noDefaults: true, columns: "v int32", row: `{"v":1}`,
+		versions: []string{`int32 v = 1;`, `int32 v = 1; string d = 2;`}, id: 1, value: `{"v":1}`, hasFixedColumns: true, columns: "v int32", row: `{"v":1}`,
 	}})
 }
 

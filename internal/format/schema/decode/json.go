@@ -62,6 +62,9 @@ type jsonNode struct {
 	// onlyStrings keeps numbers out of a text column, where they would compare as text.
 	onlyStrings bool
 	path        fieldPath // in a flexible plan
+	// defaulted has the children of a struct that have a defaultValue, which is encoded as in package rowcodec.
+	defaulted    []*jsonNode
+	defaultValue []byte
 	jsonRules
 }
 
@@ -172,7 +175,12 @@ func newJSONNode(c *column, rules jsonRules) *jsonNode {
 		n.widens = rules.inferred
 	}
 	for _, child := range children {
-		n.children = append(n.children, newJSONNode(child, rules))
+		node := newJSONNode(child, rules)
+		node.defaultValue = arrowcast.ConstantOf(child.field)
+		if node.defaultValue != nil {
+			n.defaulted = append(n.defaulted, node)
+		}
+		n.children = append(n.children, node)
 	}
 	if n.kind == jsonMap {
 		n.children[0].required = true
@@ -348,6 +356,9 @@ func (n *jsonNode) readStruct(in *jsonInput) error {
 		if len(in.rest) > memberMark {
 			in.nameRest(memberMark, child.key)
 		}
+	}
+	if err := n.addDefaults(in.allowance); err != nil {
+		return err
 	}
 	n.column.endStruct()
 	if hasNewKeys {

@@ -49,6 +49,7 @@ func (g guide) jsonFieldFor(fields lineage[*arrow.Field], at place) arrow.Field 
 			children[i] = g.jsonFieldFor(follow(fields, &child, func(_ *arrow.Field, _, to int) *arrow.Field {
 				return childNamed(fields.versions[to].Type, child.Name)
 			}), within)
+			children[i] = withDefault(children[i], arrowcast.Default{JSON: within.defaultJSON})
 		}
 	}
 	f.Type = arrowcast.WithChildren(f.Type, children)

@@ -120,7 +120,9 @@ func (c *protoCompiler) message(name string, messages messageLineage, at place, 
 		return n
 	}
 	c.open = append(c.open, message.FullName())
-	n := c.fieldsOf(c.membersOf(messages, at), func(name string) place { return c.guide.field(at, name) }, depth)
+	members := c.membersOf(messages, at)
+	n := c.fieldsOf(members, func(name string) place { return c.guide.field(at, name) }, depth)
+	markDefaults(messages, members, n)
 	c.open = c.open[:len(c.open)-1]
 	n.column = structColumn(name, arrow.Metadata{}, n.columns())
 	return n

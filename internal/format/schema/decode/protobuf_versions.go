@@ -54,15 +54,17 @@ func (c *protoCompiler) membersOf(messages messageLineage, at place) []protoMemb
 	for i := 0; latest.self != messages.self && i < latest.own().Fields().Len(); i++ {
 		f := latest.own().Fields().Get(i)
 		absent := own.Fields().ByNumber(f.Number()) == nil && !own.ExtensionRanges().Has(f.Number()) && !taken[shortName(f)]
-		staysNull := f.HasPresence() || (c.guide.to.NoDefaults && own.Fields().Len() > 0)
-		if absent && !staysNull {
+		if absent && !f.HasPresence() {
 			add(follow(latest, f, find), shortName)
 		}
 	}
 	for i, name := range at.names(names) {
 		members[i].name = name
 	}
-	return members
+	return slices.DeleteFunc(members, func(m protoMember) bool {
+		isAbsent := len(m.fields.versions) > 1 && m.fields.self != messages.self
+		return isAbsent && own.Fields().Len() > 0 && !c.guide.takesAbsent(at.field(m.name))
+	})
 }
 
 // extensionsOf returns the extensions that a file and its imports declare, by the message that they extend.

@@ -66,7 +66,7 @@ type assembly struct {
 	failures []Failure
 }
 
-// Assemble converts decoded records to a table's schema. A column that a record lacks is null. It returns the errors of
+// Assemble converts decoded records to a table's schema. A column that a record lacks has its default. It returns the errors of
 // [Converter.Decode].
 func (c *Converter) Assemble(ctx context.Context, records []Record, changes *Changes, table *arrow.Schema, primaryKey []string) (*Batch, error) {
 	rowBytes := 0
@@ -145,10 +145,11 @@ func (a *assembly) addRows(part Part) error {
 		part.Rows = asRows(prune(asStruct(part.Rows), arrow.StructOf(a.table.Fields()...)))
 	}
 	if part.Rows.NumCols() == 0 {
-		first := arrow.NewSchema([]arrow.Field{{Name: a.table.Field(0).Name, Type: arrow.Null, Nullable: true}}, nil)
-		part.Rows = array.NewRecordBatch(first, []arrow.Array{array.NewNull(len(part.Index))}, int64(len(part.Index)))
+		first := a.table.Field(0)
+		values := arrowcast.Repeat(first.Type, arrowcast.ConstantOf(first), len(part.Index))
+		part.Rows = array.NewRecordBatch(arrow.NewSchema([]arrow.Field{first}, nil), []arrow.Array{values}, int64(len(part.Index)))
 	}
-	converter, err := arrowcast.ByName(part.Rows.Schema(), a.table)
+	converter, err := arrowcast.Write{}.Converter(part.Rows.Schema(), a.table)
 	switch {
 	case err == nil:
 		a.add(part.salvage(func(rows arrow.RecordBatch) (arrow.RecordBatch, error) {

@@ -62,6 +62,7 @@ type connectSchema struct {
 	Field      string            `json:"field"`
 	Name       string            `json:"name"`
 	Parameters map[string]string `json:"parameters"`
+	Default    json.RawMessage   `json:"default"`
 	Fields     []connectSchema   `json:"fields"`
 	Items      *connectSchema    `json:"items"`
 	Keys       *connectSchema    `json:"keys"`
@@ -124,6 +125,7 @@ func (s *connectSchema) field(name string, depth int) (f arrow.Field, err error)
 			if fields[i], err = child.field(child.Field, depth+1); err != nil {
 				return f, err
 			}
+			fields[i] = decode.WithJSONDefault(fields[i], child.Default)
 		}
 		f.Type = arrow.StructOf(fields...)
 	case s.Type == "array":

@@ -105,6 +105,7 @@ type Converter struct {
 	sawEnvelope  bool
 	decimalForms map[string]decimalForm
 	keyEvidence  *KeyEvidence
+	leftOut      exclusions // see [Converter.WithholdDefaults]
 	// hasFixedColumns means that the table exists, and that adding a column to it takes the right to alter it.
 	hasFixedColumns bool
 }

@@ -26,10 +26,11 @@ type logicalTypes struct {
 	debezium bool
 	// decimalForms outlives the call, and has the form of the latest unambiguous decimal at each path.
 	decimalForms map[string]decimalForm
+	leftOut      exclusions // see [Converter.WithholdDefaults]
 }
 
 func (c *Converter) logicalTypes(table *arrow.Schema) logicalTypes {
-	return logicalTypes{table: table, debezium: c.debezium(), decimalForms: c.decimalForms}
+	return logicalTypes{table: table, debezium: c.debezium(), decimalForms: c.decimalForms, leftOut: c.leftOut}
 }
 
 // withoutNullable leaves out the columns that cannot be part of the primary key, so that their values cannot fail a delete.
@@ -53,12 +54,17 @@ func (l logicalTypes) isNullable(name string) bool {
 type destination struct {
 	field arrow.Field
 	path  string
+	// leftOut has the paths within it that get no default, and isLeftOut says that it is at one itself.
+	leftOut   exclusions
+	isLeftOut bool
+	isEntry   bool // of a map
 }
 
 // child returns the destination of the i-th child array of a value.
 func (d destination) child(parent arrow.DataType, i int) destination {
 	name := storedChildren(parent)[i].Name
-	child := destination{field: arrow.Field{Type: arrow.Null, Nullable: true}, path: d.path + "." + name}
+	child := destination{field: arrow.Field{Type: arrow.Null, Nullable: true}, path: d.path + "." + name, isEntry: parent.ID() == arrow.MAP}
+	child.leftOut, child.isLeftOut = d.leftOutWithin(parent, name)
 	if parent.ID() != d.field.Type.ID() {
 		return child
 	}
@@ -71,9 +77,9 @@ func (d destination) child(parent arrow.DataType, i int) destination {
 	return child
 }
 
-// rows converts all columns, and drops the metadata of their fields.
+// rows converts all columns, and drops the metadata of their fields, apart from the defaults of those that the table lacks.
 func (l logicalTypes) rows(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
-	table := destination{field: arrow.Field{Type: arrow.Null}}
+	table := destination{field: arrow.Field{Type: arrow.Null}, leftOut: l.leftOut}
 	if l.table != nil {
 		table.field.Type = arrow.StructOf(l.table.Fields()...)
 	}
@@ -88,12 +94,13 @@ func (l logicalTypes) children(data arrow.ArrayData, to destination) (arrow.Arra
 	fields := slices.Clone(storedChildren(data.DataType()))
 	children := slices.Clone(data.Children())
 	for i, f := range fields {
-		converted, err := l.values(children[i], f.Metadata, to.child(data.DataType(), i))
+		column := to.child(data.DataType(), i)
+		converted, err := l.values(children[i], f.Metadata, column)
 		if err != nil {
 			return nil, fmt.Errorf("%q: %w", f.Name, err)
 		}
 		children[i] = converted
-		fields[i] = arrow.Field{Name: f.Name, Type: converted.DataType(), Nullable: f.Nullable}
+		fields[i] = l.withDefault(arrow.Field{Name: f.Name, Type: converted.DataType(), Nullable: f.Nullable}, f, column)
 	}
 	return withChildren(data, fields, children), nil
 }
@@ -155,8 +162,8 @@ func relabel(data arrow.ArrayData, to arrow.DataType) arrow.ArrayData {
 func untypedField(f arrow.Field) arrow.Field {
 	switch id := f.Type.ID(); {
 	case isTemporal(f.Type), id == arrow.DECIMAL128, id == arrow.UINT64:
-		f.Type = arrow.BinaryTypes.String
-		f.Metadata = arrow.NewMetadata([]string{metaUntyped, decode.MetaVerbatim}, []string{"true", "true"})
+		marks := arrow.NewMetadata([]string{metaUntyped, decode.MetaVerbatim}, []string{"true", "true"})
+		return withDefaultAsText(arrow.Field{Name: f.Name, Type: arrow.BinaryTypes.String, Nullable: f.Nullable, Metadata: marks}, f)
 	case id == arrow.STRUCT, id == arrow.LIST:
 		children := arrowcast.Children(f.Type)
 		for i, child := range children {

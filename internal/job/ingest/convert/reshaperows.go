@@ -70,7 +70,8 @@ func (r *reshaping) fields(original arrow.ArrayData) (arrow.ArrayData, error) {
 			return nil, err
 		}
 		if data != nil && data.DataType().ID() != arrow.NULL && (!copied.onlyNested || arrow.IsNested(data.DataType().ID())) {
-			fields = append(fields, arrow.Field{Name: copied.name, Type: data.DataType(), Nullable: true, Metadata: f.Metadata})
+			f = arrow.Field{Name: copied.name, Type: data.DataType(), Nullable: true, Metadata: f.Metadata}
+			fields = append(fields, arrowcast.WithDefault(f, copiedDefault(original.DataType(), copied.path)))
 			children = append(children, data)
 		}
 	}

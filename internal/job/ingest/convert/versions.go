@@ -40,9 +40,10 @@ func (c *Converter) destination(subject string, columns []arrow.Field) decode.De
 func (c *Converter) valueDestination(columns []arrow.Field) decode.Destination {
 	to := c.destination(c.valueSubject(), columns)
 	if c.debezium() {
+		to.MarksAllDefaults = true
 		return to
 	}
-	to.NoDefaults = true
+	to.HasFixedColumns = c.hasFixedColumns && !c.spec.IgnoreExtra // extra fields are left out after the filter has read them
 	coarse := routing.PartitionColumns(c.tableOptions.PartitionBy, arrow.NewSchema(columns, nil))
 	if declared := c.Declared(); declared != nil {
 		coarse = append(coarse, arrowcast.Names(declared)...)

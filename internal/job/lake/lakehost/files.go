@@ -95,7 +95,7 @@ func (s snapshot) Columns(t *tablecatalog.Table) ([]flightrpc.FileColumn, error)
 	definition := definitionOf(t)
 	if s.lake.NeedsRewrite(definition) {
 		s.RequestRound() // until then the table is read without its files
-		return nil, laketable.ErrWidened
+		return nil, laketable.ErrNeedsRewrite
 	}
 	return laketable.FileColumns(definition)
 }

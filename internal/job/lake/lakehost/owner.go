@@ -181,8 +181,8 @@ func (o *owner) runRound(ctx context.Context, r *round, p roundPlan) error {
 	r.isLoaded = p.isLoaded
 	err := o.job.Try(ctx, supervisor.Whole, func(ctx context.Context) error {
 		for {
-			// If a column was widened during the round, the next try begins by rewriting its files.
-			if err := r.run(ctx, p.copyRows); !errors.Is(err, laketable.ErrWidened) {
+			// If a column was widened or added during the round, the next try begins by rewriting the files.
+			if err := r.run(ctx, p.copyRows); !errors.Is(err, laketable.ErrNeedsRewrite) {
 				return err
 			}
 		}

@@ -37,7 +37,7 @@ func (r *round) purge(ctx context.Context) (result protocol.Purge, err error) {
 	if err := r.open(ctx); err != nil || r.lake == nil {
 		return result, err
 	}
-	if err := r.rewriteWidened(ctx); err != nil {
+	if err := r.rewriteOutdated(ctx); err != nil {
 		return result, adviseRepair(err)
 	}
 	if err := r.commit(ctx, nil, time.Time{}); err != nil { // the first version, if there is none

@@ -9,18 +9,18 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 )
 
-const rewriteNote = "a column was widened: until its files are rewritten, engines see the old type and no new rows"
+const rewriteNote = "a column was widened or added with a default: until the files are rewritten, engines see the old columns and no new rows"
 
-// rewriteWidened replaces the files that have a column whose new type Iceberg cannot promote to. Nothing else can be committed
-// before that. What it has written outlasts a round that fails, but not its owner.
-func (r *round) rewriteWidened(ctx context.Context) error {
+// rewriteOutdated replaces the files that engines would misread under the newest schema. Nothing else can be committed before
+// that. What it has written outlasts a round that fails, but not its owner.
+func (r *round) rewriteOutdated(ctx context.Context) error {
 	for r.lake.NeedsRewrite(r.host.definition(r.table)) {
 		if !r.owner.rewrite.Continues(r.lake, r.host.definition(r.table)) {
 			r.owner.rewrite = r.lake.NewRewrite(r.host.definition(r.table))
 		}
 		changes, err := r.rewriteBuckets(ctx)
 		if err != nil {
-			return fmt.Errorf("rewriting the files of a widened column: %w", err)
+			return fmt.Errorf("rewriting the files for a changed column: %w", err)
 		}
 		if err := r.commitRewrite(ctx, changes); err != nil {
 			return err

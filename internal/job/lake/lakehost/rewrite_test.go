@@ -5,10 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/engine/lake/laketest"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -75,6 +77,40 @@ func TestNestedFieldsAreRewrittenAndOlderFilesStay(t *testing.T) {
 	})
 }
 
+func TestFilesAreRewrittenForAColumnWithADefault(t *testing.T) {
+	for name, options := range map[string]protocol.Options{"log": logOptions("day"), "keyed": keyedOptions(1)} {
+		t.Run(name, func(t *testing.T) {
+			run(t, options, func(r *rig) {
+				r.write("[1,10] [2,20]")
+				r.pass(settle)
+				column := arrowcast.WithDefault(arrowtest.Schema("c string not null").Field(0), arrowcast.Default{JSON: `"USD"`})
+				require.NoError(r, r.alter(protocol.Alteration{Add: protocol.Schema{Schema: arrow.NewSchema([]arrow.Field{column}, nil)}}))
+				require.Contains(r, r.status().Notes, rewriteNote)
+				require.Equal(r, `[1,10,"USD"]`, r.read(flightrpc.Selection{Filter: "c = 'USD' and day = 1"}), "before the files have it")
+
+				r.write(`[1,30,"EUR"]`)
+				require.Empty(r, r.sync().Notes)
+				require.Equal(r, `[1,10,"USD"] [1,30,"EUR"] [2,20,"USD"]`, r.inLake())
+				r.requireNoNulls()
+			})
+		})
+	}
+}
+
+func TestFilesAreRewrittenForWiderKeysOfAMapButNotForWiderValues(t *testing.T) {
+	run(t, logOptions(), func(r *rig) {
+		r.add("m map<int32, int32>")
+		r.write(`[1,1,[{"key":1,"value":2}]]`)
+		r.sync()
+		r.widen("m map<int32, int64>")
+		require.Empty(r, r.status().Notes)
+		r.widen("m map<int64, int64>")
+		require.Contains(r, r.status().Notes, rewriteNote)
+		r.sync()
+		require.Equal(r, `[1,1,[{"key":1,"value":2}]]`, r.inLake())
+	})
+}
+
 func TestADeletedValueThatTheNewTypeLacksDoesNotStopTheRewrite(t *testing.T) {
 	options := protocol.Options{Lake: true, LakeFreshnessMs: freshness.Milliseconds(), PrimaryKey: []string{"day"}}
 	run(t, options, func(r *rig) {
@@ -102,7 +138,7 @@ func TestEnginesKeepTheOldTypeUntilEveryFileIsRewritten(t *testing.T) {
 		r.widen("n string")
 		r.write(`[1,"x"]`)
 		r.pass(settle)
-		require.Contains(r, r.status().Error, "rewriting the files of a widened column")
+		require.Contains(r, r.status().Error, "rewriting the files for a changed column")
 		require.Equal(r, before, r.state().MetadataKey)
 		rewritten := slices.DeleteFunc(r.files(".parquet"), func(key string) bool { return slices.Contains(files, key) })
 		require.Len(r, rewritten, 1, "the other file is rewritten once, however often the round fails")

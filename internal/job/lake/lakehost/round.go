@@ -63,7 +63,7 @@ func (r *round) run(ctx context.Context, copyRows bool) error {
 			return err
 		}
 	}
-	if err := r.rewriteWidened(ctx); err != nil {
+	if err := r.rewriteOutdated(ctx); err != nil {
 		return err
 	}
 	if r.table.Options.Lake && (copyRows || r.hasAllRows()) { // without rows, it only commits what else is due

@@ -217,6 +217,9 @@ func TestStatisticsFollowSchemaChanges(t *testing.T) {
 		require.Equal(t, "23", needed(t, c, l, "renamed > 11"))
 		require.Equal(t, "3", needed(t, c, l, "n is not null"))
 		require.Equal(t, "0123", needed(t, c, l, "n is null"))
+
+		l.table.Versions[1].Initials = map[int32]arrowcast.Initial{2: {Since: 1, Value: []byte("default")}}
+		require.Equal(t, "0123", needed(t, c, l, "n = 'default'"))
 	})
 }
 

@@ -85,7 +85,8 @@ func (m *matcher) mayMatch(zone []byte) bool {
 		}
 		at := slices.IndexFunc(stored, func(f field) bool { return f.id == m.wanted[wanted].id })
 		if at < 0 { // a column that was added since, or one that was dropped before
-			return filter.Stats{AllNull: len(path) == 1 && schemaID < m.query.Columns.ID}
+			hasDefault := m.query.Columns.InitialFor(m.wanted[wanted].id, schemaID) != nil
+			return filter.Stats{AllNull: len(path) == 1 && schemaID < m.query.Columns.ID && !hasDefault}
 		}
 		return statsAt(zone, at, stored[at].dataType)
 	})

@@ -33,7 +33,7 @@ func (w *Writer) matchColumns(ctx context.Context, input *arrow.Schema) (err err
 	if err != nil {
 		return err
 	}
-	if err := arrowcast.CheckDefaults(input, version.Schema); err != nil && !w.command.Delete {
+	if err := (arrowcast.Write{}).Check(input, version.Schema); err != nil && !w.command.Delete {
 		return err
 	}
 	w.binding, err = w.bind(input, version)
@@ -45,11 +45,9 @@ func (w *Writer) bind(input *arrow.Schema, version arrowcast.Version) (b binding
 	if b.columns, err = version.Select(arrowcast.Names(routing.WriteSchema(w.table.Options, version.Schema, input))); err != nil {
 		return b, err
 	}
-	match := arrowcast.ByName
+	match := arrowcast.Write{Retypes: w.moved, Key: w.table.Options.PrimaryKey}.Converter
 	if w.command.SchemaID != nil {
 		match = arrowcast.Exact
-	} else if w.moved {
-		match = arrowcast.Retype
 	}
 	b.converter, err = match(input, b.columns.Schema)
 	return b, err

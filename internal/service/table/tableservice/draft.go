@@ -50,7 +50,7 @@ func (s *Writes) OpenDraft(ctx context.Context, table protocol.CreateTable, inpu
 		d.changeAt = at[0]
 		input = arrow.NewSchema(slices.Delete(input.Fields(), at[0], at[0]+1), nil)
 	}
-	d.converter, err = arrowcast.ByName(input, routing.WriteSchema(options, schema, input))
+	d.converter, err = arrowcast.Write{Key: options.PrimaryKey}.Converter(input, routing.WriteSchema(options, schema, input))
 	return d, err
 }
 
@@ -120,7 +120,7 @@ func (d *Draft) cutChanges(rows arrow.RecordBatch) (_ arrow.RecordBatch, upserts
 // checkRequired refuses a partial update that cannot make a new row.
 func (d *Draft) checkRequired() error {
 	for _, f := range d.schema.Fields() {
-		if (!f.Nullable || f.Name == d.options.VersionColumn) && !d.converter.Schema().HasField(f.Name) {
+		if (isRequired(f) || f.Name == d.options.VersionColumn) && !d.converter.Schema().HasField(f.Name) {
 			return invalid("a new row needs column %q", f.Name)
 		}
 	}

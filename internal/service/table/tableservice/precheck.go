@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/format/table/textnumbers"
@@ -63,10 +64,13 @@ func (p *Precheck) Check(ctx context.Context, rows arrow.RecordBatch) error {
 // only for as long as nobody deletes their keys.
 func (p *Precheck) NeedsStoredRows(columns *arrow.Schema) bool { return p.missingColumn(columns) != "" }
 
+// isRequired reports whether a write must give a new row its value of a column.
+func isRequired(f arrow.Field) bool { return !f.Nullable && arrowcast.ConstantOf(f) == nil }
+
 // missingColumn returns a column that a new row needs and that is not among some columns, or "".
 func (p *Precheck) missingColumn(columns *arrow.Schema) string {
 	for _, f := range p.table.Newest().Schema.Fields() {
-		if !f.Nullable && !columns.HasField(f.Name) {
+		if !columns.HasField(f.Name) && isRequired(f) {
 			return f.Name
 		}
 	}

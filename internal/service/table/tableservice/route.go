@@ -54,7 +54,7 @@ func (r *Router) Route(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
 		return nil, invalid("a batch of %d rows to route, the limit is %d", rows.NumRows(), maxRouteRows)
 	}
 	input := r.numberedKeys(rows)
-	converter, err := arrowcast.ByName(input.Schema(), r.keys)
+	converter, err := arrowcast.Write{}.Converter(input.Schema(), r.keys)
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,11 @@ func describeChangelog(tables *tablecatalog.Catalog, id meta.TableID, schemaID i
 		return nil, err
 	}
 	s := newChangelogSchema(t, version)
-	s.show(version, version.Within(t.Newest()))
+	if t.Newest().Fills(version) { // a consumer would take a missing column for null
+		s.shown = arrowcast.ByID(version, t.Newest())
+	} else {
+		s.show(version, version.Within(t.Newest()))
+	}
 	return s, nil
 }
 

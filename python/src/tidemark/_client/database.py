@@ -16,10 +16,11 @@ from pyarrow import flight
 from . import rebuild
 from .capture import Captures
 from .connection import Connection, Description, Document, encode_schema, refuse_outdated
+from .defaults import with_defaults
 from .draft import check_first_rows, checked
 from .errors import AlreadyExistsError, InvalidError, NotFoundError, UnavailableError
 from .follow import Follower
-from .frames import check_defaults, to_reader
+from .frames import to_reader
 from .keys import key_reader, lookup, warn_of_read
 from .options import check_options, encode_create_options, encode_options
 from .progress import Progress, is_interactive
@@ -189,7 +190,7 @@ class Database:
             return table is None or column in table.schema.names or table.options.get("add_columns", False)
 
         if table is not None:
-            check_defaults(data, table.schema)
+            data = with_defaults(data, table.schema)
         reader, rows = to_reader(data, table and table.schema, takes_column, index)
         progress = Progress(f"writing {table.name if table else name}", rows, self._progress)
         writer = Writer(self._connection, self._writers, False, progress)

@@ -45,19 +45,6 @@ def to_reader(
     return conform(pa.RecordBatchReader.from_stream(data), types), rows
 
 
-def check_defaults(data: Any, schema: pa.Schema) -> None:
-    """Refuses a list of dicts in which one lacks a column with a declared default. The server could not tell that from a null."""
-    declared = [field.name for field in schema if (field.metadata or {}).get(b"tidemark.has_default") == b"true"]
-    if not declared or not isinstance(data, list):
-        return
-    for at, row in enumerate(data):
-        if not isinstance(row, Mapping) or row.get("_change") in ("-D", "-U"):  # those need only their keys
-            continue
-        for name in declared:
-            if name not in row:
-                raise InvalidError(f"row {at} lacks {name!r}, and the default of that column is not applied; give its value, or None")
-
-
 def gather(reader: pa.RecordBatchReader, size: int) -> Iterator[pa.Table]:
     """Yields the rows in tables of about size bytes, whose slices are cheap to send."""
     held: list[pa.RecordBatch] = []

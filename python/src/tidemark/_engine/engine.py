@@ -40,6 +40,7 @@ from tidemark._engine.syntax.target import (
     resolve,
     target_of,
 )
+from tidemark._engine.write.assigned import with_defaults
 from tidemark._engine.write.change import ROWS, Change, parse_change
 from tidemark._engine.write.insert import Write, store
 from tidemark._engine.write.view import changed_settings, standalone_query, with_column_names
@@ -231,6 +232,7 @@ class Engine:
 
     def find_write(self, statement: Statement, frames: Mapping[str, Any]) -> Write | Change | None:
         """Returns None unless a statement writes to a table of the server. It runs nothing."""
+        statement = with_defaults(statement, self.describe_target)
         if change := self.find_change(statement, frames):
             return change
         target = target_of(statement)

@@ -259,8 +259,6 @@ def _assignments(clause: Clause, rest: Part) -> Clause:
 
 def _add_values(clause: Clause, values: list[Part]) -> None:
     for value in values:
-        if value.text.lower() == "default":
-            raise NotSupportedError("tables apply no defaults; give a value or NULL in place of DEFAULT")
         clause.values.append(value.required())
         clause.parts.append(value)
 

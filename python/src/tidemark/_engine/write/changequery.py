@@ -18,6 +18,7 @@ from tidemark._engine.syntax.clauses import MATCHED, MERGE, NEW, NOTHING, UNMATC
 from tidemark._engine.syntax.statement import Statement
 from tidemark._engine.syntax.target import DELETE, INSERT
 
+from .defaults import missing_defaults
 from .insert import field_of
 
 TARGET = "tidemark:target"  # the named query for the table's rows and their positions
@@ -92,7 +93,8 @@ class ChangeQuery:
             raise InvalidError("BY NAME and OR REPLACE go only with a plain INSERT")
         fields = self._fields(found.target.columns)
         given = {each.name: _own(f"given:{at}") for at, each in enumerate(fields)}
-        typed = [f"{self._as_stored(given.get(name, 'NULL'), name)} AS {quote_name(name)}" for name in table.schema.names]
+        stored = missing_defaults(table, fields) | given
+        typed = [f"{self._as_stored(stored.get(name, 'NULL'), name)} AS {quote_name(name)}" for name in table.schema.names]
         rows = f"(SELECT *, NULL::{END_MARK} FROM ({self._typed_rows(fields)}\n)) AS given({', '.join(given.values())}, {_END})"
         source = f"SELECT {', '.join([*typed, *given.values(), _END])}, row_number() OVER () AS {_own('number')} FROM {rows}"
         key = list(map(quote_name, table.primary_key))
@@ -185,8 +187,10 @@ class ChangeQuery:
         fields = self._fields(clause.columns) if clause.action != DELETE else []
         if len(fields) != len(clause.values):
             raise ParseError(f"the columns ({', '.join(each.name for each in fields)}) need {len(fields)} values")
+        defaults = missing_defaults(self._table, fields) if clause.action == INSERT else {}
+        fields += map(self._table.schema.field, defaults)
         values = {}
-        for at, (column, value) in enumerate(zip(fields, clause.values, strict=True)):
+        for at, (column, value) in enumerate(zip(fields, [*clause.values, *defaults.values()], strict=True)):
             if self._types_parameters and _PARAMETER.fullmatch(value):
                 value = f"{value}::{self._types[column.name]}"
             if self._rounds and _has_declared_scale(column.type) and not _COMPUTING.isdisjoint(Statement(value).words):

@@ -9,6 +9,7 @@ import pyarrow as pa
 from pyarrow import flight
 
 from tidemark._client.connection import Connection, Description, Document, command
+from tidemark._client.defaults import defaults_to_now
 from tidemark._client.errors import AbortedError, Error, InvalidError, UnavailableError, translated
 from tidemark._client.quoting import quote_name
 from tidemark._client.warnings import warn_of
@@ -16,6 +17,7 @@ from tidemark._engine.result import Rows, rows_of
 from tidemark._engine.syntax.target import CREATE, VIEW_COMMANDS, Target
 
 from .casts import TextColumn, assigned, text_columns_of
+from .defaults import default_sql
 
 if TYPE_CHECKING:
     import duckdb
@@ -91,7 +93,9 @@ class Write:
         sources = text_columns_of(relation.columns, self.text_columns)
         columns = enumerate(zip(relation.types, sources, fields, strict=True), 1)
         values = (f"{assigned(f'#{at}', kind, source, table, field)} AS {quote_name(field.name)}" for at, (kind, source, field) in columns)
-        return relation.project(", ".join(values))
+        # The server adds the constants, but does not know the statement's time zone.
+        times = (f"{default_sql(field)} AS {quote_name(field.name)}" for field in table.schema if defaults_to_now(field) and field not in fields)
+        return relation.project(", ".join([*values, *times]))
 
 
 def field_of(table: Description, name: str) -> pa.Field:

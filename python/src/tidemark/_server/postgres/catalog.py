@@ -225,8 +225,20 @@ class Catalog:
                     "attndims": int(kind["element"] != 0),
                     "atttypmod": column["modifier"],
                     "attnotnull": column["not_null"],
+                    "atthasdef": "default" in column and not each.is_index,
                     **_layout(kind, "att"),
                 }
+
+    def _default(self, column: Row) -> str | None:
+        text: str | None = column.get("default")
+        return f"{text}::{self.types[column['type']]['sql']}" if column.get("default_is_literal") else text
+
+    def _pg_attrdef(self) -> Iterator[Row]:
+        for each in self.tables:
+            for number, column in enumerate(each.columns, 1):
+                if "default" in column:
+                    oid = self.oid(each.schema, each.name, "default", column["name"])
+                    yield {"oid": oid, "adrelid": each.oid, "adnum": number, "adbin": self._default(column)}
 
     def _pg_type(self) -> Iterator[Row]:
         for oid, kind in self.types.items():
@@ -342,6 +354,7 @@ class Catalog:
                 yield _table_names(each) | {
                     "column_name": column["name"],
                     "ordinal_position": number,
+                    "column_default": self._default(column),
                     "is_nullable": "NO" if column["not_null"] else "YES",
                     "data_type": "ARRAY" if kind["element"] else kind["sql"],
                     "character_octet_length": 1 << 30 if kind["name"] == "text" else None,

@@ -72,8 +72,9 @@ FUNCTIONS: dict[str, list[str]] = {
     ],
     "pg_get_constraintdef": ["(x) AS {constraints[x]}", "(x, y) AS {constraints[x]}"],
     "pg_get_viewdef": ["(x) AS {queries[{table_oid}(x)]}", "(x, y) AS {queries[{table_oid}(x)]}"],
-    # Tables have no comments, defaults, triggers or partitions of PostgreSQL's kind, and there are no functions.
-    **dict.fromkeys(["obj_description", "col_description", "shobj_description", "pg_get_expr"], _OF_NOTHING),
+    "pg_get_expr": ["(x, y) AS x::VARCHAR", "(x, y, z) AS x::VARCHAR"],  # pg_attrdef has the text of a default
+    # Tables have no comments, triggers or partitions of PostgreSQL's kind, and there are no functions.
+    **dict.fromkeys(["obj_description", "col_description", "shobj_description"], _OF_NOTHING),
     **dict.fromkeys(["pg_get_serial_sequence", "pg_get_triggerdef", "pg_get_ruledef"], _OF_NOTHING),
     **dict.fromkeys(["pg_get_partkeydef", "pg_get_statisticsobjdef_columns", "pg_get_function_result"], _OF_NOTHING),
     **dict.fromkeys(["pg_get_function_arguments", "pg_get_function_identity_arguments"], _OF_NOTHING),

@@ -1,0 +1,170 @@
+package decode
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
+	"github.com/tidemark-io/tidemark/internal/format/schema/avroresolve"
+	"github.com/tidemark-io/tidemark/internal/format/schema/avrotype"
+)
+
+// Defaults go both ways. A decoded field says what its schema's default is, so that a table which gains the field gives its older rows
+// that value. And JSON that lacks a key gets the default of the column that is expected there.
+
+// wasAdded reports whether a version before the field's first has its parent. A field that every version has needs no default in a
+// table. There it would only stand in for the values of other types of records, or of fields that were not stored.
+func wasAdded[P, F comparable](parents lineage[P], fields lineage[F]) bool {
+	var noParent P
+	var noField F
+	first := slices.IndexFunc(fields.versions, func(f F) bool { return f != noField })
+	return first > 0 && parents.versions[first-1] != noParent
+}
+
+// takesAbsent reports whether a field that a record lacks is given its default.
+func (g guide) takesAbsent(at place) bool { return at.column != nil || !g.to.HasFixedColumns }
+
+// constantOf returns as a default the one value that add gives an empty column, and leaves that empty.
+func constantOf(c *column, add func(*allowance) error) arrowcast.Default {
+	if err := add(new(newAllowance(0))); err != nil {
+		c.truncate(0)
+		return arrowcast.Default{}
+	}
+	return arrowcast.ConstantFrom(array.MakeFromData(c.finish()))
+}
+
+// withDefault leaves a field without a default unmarked.
+func withDefault(f arrow.Field, d arrowcast.Default) arrow.Field {
+	if d.JSON == "" {
+		return f
+	}
+	return arrowcast.WithDefault(f, d)
+}
+
+// avroFieldDefault is the default that a field has in one version.
+type avroFieldDefault struct {
+	types    avroLineage
+	value    []byte // in Avro's encoding; nil if no version has a default
+	constant arrowcast.Default
+}
+
+// defaultOf returns the default of the latest version that has one. If the table has that of an earlier version, it returns that
+// instead, so that a record gives the same row whenever it is stored.
+func (c *avroCompiler) defaultOf(member avroMember, at place, depth int) (latest avroFieldDefault) {
+	const maxDefaultBytes = 64 << 10
+	for v, f := range slices.Backward(member.fields.versions) {
+		if f == nil || !f.HasDefault {
+			continue
+		}
+		value, err := avroresolve.Default(*f, maxDefaultBytes)
+		if err != nil {
+			continue
+		}
+		d := avroFieldDefault{types: avroLineage{versions: member.types.versions, self: v}, value: append([]byte{}, value...)}
+		if !c.isProbe {
+			d.constant = c.probe(d, at, depth)
+		}
+		if c.isProbe || at.defaultJSON == "" || at.defaultJSON == d.constant.JSON {
+			return d
+		}
+		if latest.value == nil {
+			latest = d
+		}
+	}
+	return latest
+}
+
+// probe decodes a default.
+func (c *avroCompiler) probe(d avroFieldDefault, at place, depth int) arrowcast.Default {
+	compiler := avroCompiler{guide: c.guide, texts: c.texts, open: slices.Clone(c.open), fields: c.fields, flat: c.flat, isProbe: true}
+	n := compiler.node("", d.types, at, depth)
+	return constantOf(n.column, func(a *allowance) error { return n.read(&avroInput{data: d.value, allowance: a}) })
+}
+
+// member compiles a field of a record. It returns nil for one that the record lacks and that stays null.
+func (c *avroCompiler) member(records lineage[*avrotype.Type], member avroMember, at place, depth int) *avroNode {
+	isMarked := !c.isProbe && (c.guide.to.MarksAllDefaults || wasAdded(records, member.fields))
+	var d avroFieldDefault
+	if isMarked || member.absent {
+		d = c.defaultOf(member, at, depth)
+	}
+	if member.absent && d.value == nil {
+		return nil
+	}
+	if member.absent {
+		member.types = d.types
+	}
+	n := c.node(member.name, member.types, at, depth)
+	if isMarked {
+		n.column.field = withDefault(n.column.field, d.constant)
+	}
+	if member.absent {
+		return &avroNode{kind: avroDefault, column: n.column, children: []*avroNode{n}, value: d.value}
+	}
+	return n
+}
+
+// markDefaults gives the fields that a message has gained the value that they have when they are absent, unless that is null.
+func markDefaults(messages messageLineage, members []protoMember, n *protoNode) {
+	for i, member := range members {
+		f := n.fields[i]
+		if wasAdded(messages, member.fields) && !member.fields.versions[member.fields.latest()].HasPresence() {
+			f.column.field = withDefault(f.column.field, constantOf(f.column, f.end))
+		}
+	}
+}
+
+// WithJSONDefault returns a field with a default, which is valid JSON in the form of the field's values. It leaves out one that does
+// not fit.
+func WithJSONDefault(f arrow.Field, value []byte) arrow.Field {
+	if len(value) == 0 {
+		return f
+	}
+	n := newJSONNode(jsonColumn(f), jsonRules{})
+	return withDefault(f, constantOf(n.column, func(a *allowance) error { return n.read(&jsonInput{text: string(value), allowance: a}) }))
+}
+
+// addDefaults completes the unfinished row of a struct, unless the object has had the keys.
+func (n *jsonNode) addDefaults(a *allowance) error {
+	row := n.column.length
+	for _, child := range n.defaulted {
+		if child.column.length > row {
+			continue
+		}
+		child.column.padTo(row)
+		child.column.addEncoded(child.defaultValue)
+		if err := a.spend(len(child.defaultValue)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addEncoded adds a value of the column's type in the encoding of package rowcodec.
+func (c *column) addEncoded(value []byte) {
+	var cell []byte
+	switch {
+	case value == nil:
+		c.addNull()
+	case c.layout == layoutFixed:
+		c.addFixed(value)
+	case c.layout == layoutList:
+		for len(value) > 0 {
+			cell, value = rowcodec.NextCell(value)
+			c.children[0].addEncoded(cell)
+		}
+		c.endList()
+	case c.layout == layoutStruct:
+		for _, child := range c.children {
+			cell, value = rowcodec.NextCell(value)
+			child.padTo(c.length)
+			child.addEncoded(cell)
+		}
+		c.length++
+	default:
+		addBytes(c, value)
+	}
+}

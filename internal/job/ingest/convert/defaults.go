@@ -1,0 +1,110 @@
+package convert
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// computedDefault matches what Debezium gives as the default of a time or UUID that a function computes, such as now().
+var computedDefault = regexp.MustCompile(`^"(1970-01-01(T00:00:00[.0]*Z?)?|00:00:00[.0]*Z?|00000000-0000-0000-0000-000000000000)"$`)
+
+// withDefault gives a field of its logical type the default that it had as it was written. Only a field that the table lacks needs one.
+func (l logicalTypes) withDefault(f, written arrow.Field, to destination) arrow.Field {
+	if to.field.Name != "" || to.isLeftOut {
+		return f
+	}
+	value := arrowcast.ConstantOf(written)
+	if value == nil {
+		return f
+	}
+	data, err := l.values(arrowcast.Repeat(written.Type, value, 1).Data(), written.Metadata, to)
+	if err != nil {
+		return f
+	}
+	d := arrowcast.ConstantFrom(array.MakeFromData(data))
+	marked := arrowcast.WithDefault(f, d)
+	if arrowcast.ConstantOf(marked) == nil || (l.debezium && computedDefault.MatchString(d.JSON)) {
+		return f
+	}
+	return marked
+}
+
+// withDefaultAsText gives an [untypedField] the JSON of its column's default as its own.
+func withDefaultAsText(untyped, column arrow.Field) arrow.Field {
+	if arrowcast.ConstantOf(column) == nil {
+		return untyped
+	}
+	quoted := arrowtext.AppendJSONString(nil, arrowcast.DefaultOf(column).JSON)
+	return arrowcast.WithDefault(untyped, arrowcast.Default{JSON: string(quoted)})
+}
+
+// copiedDefault returns the default of a column that copies the field at a path: its value within the outermost default on the way.
+func copiedDefault(row arrow.DataType, path []string) arrowcast.Default {
+	for i, name := range path {
+		parent, isStruct := row.(*arrow.StructType)
+		if !isStruct {
+			break
+		}
+		f, found := parent.FieldByName(name)
+		if !found {
+			break
+		}
+		if value := arrowcast.ConstantOf(f); value != nil {
+			if _, within, err := valuesAt(arrowcast.Repeat(f.Type, value, 1), path[i+1:]); err == nil {
+				return arrowcast.ConstantFrom(within)
+			}
+		}
+		row = f.Type
+	}
+	return arrowcast.Default{}
+}
+
+// FormerlyLeftOut adds to some paths those of the fields that a definition stores after a change of its settings, and may have left
+// out before.
+func FormerlyLeftOut(paths []string, before, after protocol.IngestionSpec) []string {
+	paths = slices.Clone(paths)
+	for _, path := range before.Exclude {
+		if !slices.Contains(after.Exclude, path) {
+			paths = append(paths, path)
+		}
+	}
+	for _, c := range after.Columns {
+		if !slices.Contains(before.Columns, c) {
+			paths = append(paths, `"`+strings.ReplaceAll(c.Name, `"`, `""`)+`"`)
+		}
+	}
+	slices.Sort(paths)
+	paths = slices.Compact(paths)
+	_, err := parseExclusions(paths) // there may be too many
+	if err != nil || (before.IgnoreExtra && !after.IgnoreExtra) {
+		return []string{anyName.name}
+	}
+	return paths
+}
+
+// WithholdDefaults takes a result of [FormerlyLeftOut]. A table that gains such a field gets no default for it, because the records of
+// its older rows may have had other values.
+func (c *Converter) WithholdDefaults(paths []string) {
+	c.leftOut, _ = parseExclusions(paths)
+}
+
+// leftOutWithin returns the paths that are left out within a child array of a value, and whether all of that is.
+func (d destination) leftOutWithin(parent arrow.DataType, name string) (exclusions, bool) {
+	switch {
+	case d.isLeftOut:
+		return nil, true
+	case parent.ID() == arrow.MAP:
+		return d.leftOut.everyField(), false
+	case parent.ID() != arrow.STRUCT || d.isEntry:
+		return d.leftOut, false
+	}
+	return d.leftOut.field(name)
+}

@@ -1,0 +1,363 @@
+package integration
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/bufbuild/protocompile"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/avro"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
+	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/internal/testing/sweep"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// fieldKind is a type in both formats. Protobuf has no defaults of its own.
+type fieldKind struct {
+	avro, avroDefault, protobuf string
+	values                      []any
+}
+
+var fieldKinds = []fieldKind{
+	{`"int"`, "7", "int32", []any{0, 1, -5}},
+	{`"string"`, `"USD"`, "string", []any{"", "EUR"}},
+	{`"string"`, `""`, "optional string", []any{"", "x"}},
+	{`"boolean"`, "true", "bool", []any{true, false}},
+	{`"double"`, "0.5", "double", []any{0.0, 2.25}},
+	{`["string","null"]`, `"none"`, "optional string", []any{nil, "y"}},
+	{`["null","int"]`, "null", "optional int32", []any{nil, 3}},
+	{`{"type":"array","items":"int"}`, "[1,2]", "repeated int32", []any{[]any{}, []any{4}}},
+	{`{"type":"map","values":"string"}`, `{"k":"v"}`, "map<string, string>", []any{map[string]any{}, map[string]any{"a": "b"}}},
+}
+
+// historyField is named after its number, which no other field of the history has.
+type historyField struct {
+	fieldKind
+	number int
+}
+
+func (f historyField) name() string { return fmt.Sprint("f", f.number) }
+
+// schemaVersion has the fields that come and go in the record, in its struct "one", and in the elements of its list "many".
+type schemaVersion [3][]historyField
+
+// next adds fields, widens some and drops some.
+func (v schemaVersion) next(random *rand.Rand, lastNumber *int) schemaVersion {
+	for place := range v {
+		v[place] = slices.DeleteFunc(slices.Clone(v[place]), func(historyField) bool { return random.IntN(8) == 0 })
+		for i, f := range v[place] {
+			if f.protobuf == "int32" && random.IntN(2) == 0 {
+				v[place][i].fieldKind = fieldKind{`"long"`, f.avroDefault, "int64", []any{0, 1 << 40}}
+			}
+		}
+		for range random.IntN(4) {
+			*lastNumber++
+			v[place] = append(v[place], historyField{fieldKinds[random.IntN(len(fieldKinds))], *lastNumber})
+		}
+	}
+	return v
+}
+
+func (v schemaVersion) value(random *rand.Rand, id int) map[string]any {
+	of := func(place int) map[string]any {
+		values := map[string]any{"id": id}
+		for _, f := range v[place] {
+			values[f.name()] = f.values[random.IntN(len(f.values))]
+		}
+		return values
+	}
+	record := of(0)
+	record["one"] = of(1)
+	record["many"] = []any{of(2), of(2)}[:random.IntN(3)]
+	return record
+}
+
+// library is a standard implementation of a format. read returns what JSON would have.
+type library struct {
+	format string
+	text   func(schemaVersion) string
+	write  func(t *testing.T, schema string, value map[string]any) []byte
+	read   func(t *testing.T, writer, reader string, data []byte) any
+}
+
+var avroLibrary = library{
+	format: "AVRO",
+	text: func(v schemaVersion) string {
+		record := func(place int, more string) string {
+			fields := `{"name":"id","type":"int"}` + more
+			for _, f := range v[place] {
+				fields += fmt.Sprintf(`,{"name":%q,"type":%s,"default":%s}`, f.name(), f.avro, f.avroDefault)
+			}
+			return fmt.Sprintf(`{"type":"record","name":"R%d","fields":[%s]}`, place, fields)
+		}
+		return record(0, `,{"name":"one","type":`+record(1, "")+`},{"name":"many","type":{"type":"array","items":`+record(2, "")+`}}`)
+	},
+	write: func(t *testing.T, schema string, value map[string]any) []byte {
+		data, err := avro.MustParse(schema).Encode(value)
+		require.NoError(t, err)
+		return data
+	},
+	read: func(t *testing.T, writer, reader string, data []byte) (value any) {
+		resolved, err := avro.Resolve(avro.MustParse(writer), avro.MustParse(reader))
+		require.NoError(t, err)
+		_, err = resolved.Decode(data, &value)
+		require.NoError(t, err)
+		return value
+	},
+}
+
+var protobufLibrary = library{
+	format: "PROTOBUF",
+	text: func(v schemaVersion) string {
+		message := func(place int, more string) string {
+			fields := "int32 id = 1; " + more
+			for _, f := range v[place] {
+				fields += fmt.Sprintf("%s %s = %d; ", f.protobuf, f.name(), f.number)
+			}
+			return fmt.Sprintf("message R%d { %s} ", place, fields)
+		}
+		return `syntax = "proto3"; ` + message(0, "R1 one = 2; repeated R2 many = 3; ") + message(1, "") + message(2, "")
+	},
+	write: func(t *testing.T, schema string, value map[string]any) []byte {
+		message := emptyMessage(t, schema)
+		text, err := json.Marshal(value)
+		require.NoError(t, err)
+		require.NoError(t, protojson.Unmarshal(text, message))
+		data, err := proto.Marshal(message)
+		require.NoError(t, err)
+		return append([]byte{0}, data...) // the index of the first message
+	},
+	read: func(t *testing.T, _, reader string, data []byte) any {
+		message := emptyMessage(t, reader)
+		require.NoError(t, proto.Unmarshal(data[1:], message))
+		return plainValue(protoreflect.ValueOfMessage(message))
+	},
+}
+
+func emptyMessage(t *testing.T, schema string) *dynamicpb.Message {
+	sources := protocompile.SourceAccessorFromMap(map[string]string{"r.proto": schema})
+	files, err := (&protocompile.Compiler{Resolver: &protocompile.SourceResolver{Accessor: sources}}).Compile(t.Context(), "r.proto")
+	require.NoError(t, err)
+	return dynamicpb.NewMessage(files[0].Messages().Get(0))
+}
+
+func plainValue(v protoreflect.Value) any {
+	members := map[string]any{}
+	switch v := v.Interface().(type) {
+	case protoreflect.Message:
+		for i := range v.Descriptor().Fields().Len() {
+			f := v.Descriptor().Fields().Get(i)
+			members[string(f.Name())] = nil
+			if v.Has(f) || !f.HasPresence() {
+				members[string(f.Name())] = plainValue(v.Get(f))
+			}
+		}
+	case protoreflect.Map:
+		for key, item := range v.Range {
+			members[key.String()] = plainValue(item)
+		}
+	case protoreflect.List:
+		items := []any{}
+		for i := range v.Len() {
+			items = append(items, plainValue(v.Get(i)))
+		}
+		return items
+	default:
+		return v
+	}
+	return members
+}
+
+// withoutDropped leaves out of a row the fields that the newest version lacks, whose values a table keeps.
+func withoutDropped(row any, newest schemaVersion) {
+	switch row := row.(type) {
+	case map[string]any:
+		for name, value := range row {
+			isKept := slices.ContainsFunc(slices.Concat(newest[:]...), func(f historyField) bool { return f.name() == name })
+			if strings.HasPrefix(name, "f") && !isKept {
+				delete(row, name)
+			}
+			withoutDropped(value, newest)
+		}
+	case []any:
+		for _, item := range row {
+			withoutDropped(item, newest)
+		}
+	}
+}
+
+// sentRecord is a record of a schema's history.
+type sentRecord struct {
+	id             int
+	schema, prefix string
+	data           []byte
+}
+
+func TestIngest_AHistoryOfSchemasGivesTheRowsThatTheNewestOneReads(t *testing.T) {
+	for i := range 12 {
+		l := []library{avroLibrary, protobufLibrary}[i%2]
+		isKeyed := i%4 >= 2
+		t.Run(fmt.Sprint(l.format, i), func(t *testing.T) {
+			seed := sweep.Seed(t)
+			simulation.Run(t, func(t *testing.T) { checkSchemaHistory(t, l, isKeyed, rand.New(rand.NewPCG(seed, uint64(i)))) })
+		})
+	}
+}
+
+func checkSchemaHistory(t *testing.T, l library, isKeyed bool, random *rand.Rand) {
+	r := newIngestRig(t, 2)
+	var spec protocol.IngestionSpec
+	if isKeyed {
+		spec.Options.PrimaryKey = []string{"id"}
+	}
+	r.create(spec)
+	var versions []schemaVersion
+	var prefixes []string
+	var sent []sentRecord
+	send := func(record sentRecord) {
+		if isKeyed {
+			sent = slices.DeleteFunc(sent, func(other sentRecord) bool { return other.id == record.id })
+		}
+		sent = append(sent, record)
+		produced := &kgo.Record{Topic: "t", Partition: int32(record.id % 2), Value: append([]byte(record.prefix), record.data...)}
+		require.NoError(t, r.kafka.ProduceSync(r.ctx, produced).FirstErr())
+	}
+	sendNew := func(version int) {
+		record := sentRecord{id: 1 + random.IntN(20), schema: l.text(versions[version]), prefix: prefixes[version]}
+		record.data = l.write(t, record.schema, versions[version].value(random, record.id))
+		send(record)
+	}
+	var newest schemaVersion
+	compare := func() {
+		require.Zero(t, r.caughtUp().Errors)
+		var want, got []string
+		for _, record := range sent {
+			text, err := json.Marshal(l.read(t, record.schema, l.text(newest), record.data))
+			require.NoError(t, err)
+			want = append(want, string(text))
+		}
+		for _, line := range r.jsonRows() {
+			var row any
+			require.NoError(t, json.Unmarshal([]byte(line), &row))
+			withoutDropped(row, newest)
+			text, err := json.Marshal(row)
+			require.NoError(t, err)
+			got = append(got, string(text))
+		}
+		require.ElementsMatch(t, want, got, l.text(newest))
+	}
+	for lastNumber := 9; len(versions) < 5; {
+		newest = newest.next(random, &lastNumber)
+		versions = append(versions, newest)
+		prefixes = append(prefixes, r.registerSchema("t-value", l.format, l.text(newest)))
+		for range 3 {
+			sendNew(random.IntN(len(versions)))
+			sendNew(len(versions) - 1)
+			send(sent[random.IntN(len(sent))])
+		}
+		if random.IntN(2) == 0 {
+			compare()
+		}
+	}
+	compare()
+	r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
+	compare()
+}
+
+const idAndTotal = `{"name":"id","type":"long"},{"name":"total","type":"long"}`
+
+func TestIngest_AFilterAndACopySeeTheDefaultThatTheTableHas(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		withCurrency := func(currency string) string {
+			return r.register("t-value", idAndTotal+`,{"name":"currency","type":"string","default":"`+currency+`"}`)
+		}
+		first, second := r.register("t-value", idAndTotal), withCurrency("USD")
+		r.produce(0, first+"\x02\x02", second+"\x04\x04\x06EUR")
+		r.create(protocol.IngestionSpec{Where: "currency = 'USD'", Columns: []protocol.IngestionColumn{{Name: "copy", Path: "currency"}}})
+		r.caughtUp()
+		r.produce(0, withCurrency("NOK")+"\x06\x06\x06USD")
+		r.restartWorker()
+		r.produce(0, first+"\x08\x08")
+		r.caughtUp()
+		require.Equal(t, []string{
+			`{"id":1,"total":1,"currency":"USD","copy":"USD"}`, `{"id":3,"total":3,"currency":"USD","copy":"USD"}`, `{"id":4,"total":4,"currency":"USD","copy":"USD"}`,
+		}, r.jsonRows())
+	})
+}
+
+func TestIngest_OlderRowsAndLateEventsOfDebeziumGetTheDefaultOfANewColumn(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium, Options: protocol.Options{Buckets: 1}})
+		c := r.connector()
+		const before = `{"field":"n","type":"int32"}`
+		c.keyType, c.fields = "int32", before
+		c.event("c", `"id":1`, `"n":1`)
+		c.stored()
+		c.fields += `,{"field":"active","type":"boolean","optional":true,"default":true},` +
+			`{"field":"day","type":"int32","name":"io.debezium.time.Date","default":20484},` +
+			`{"field":"price","type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2","connect.decimal.precision":"9"},"default":"B8Y="},` +
+			`{"field":"created","type":"int64","name":"io.debezium.time.MicroTimestamp","default":0}`
+		c.event("c", `"id":2`, `"n":2,"active":null,"day":1,"price":"AQ==","created":1000000`)
+		c.stored()
+		c.fields = before
+		c.event("c", `"id":3`, `"n":3`)
+		require.Zero(t, c.stored().Errors)
+
+		const defaults = `"active":true,"day":"2026-01-31","price":19.90,"created":null}` // the last stands for now()
+		require.Equal(t, []string{
+			`{"id":1,"n":1,` + defaults, `{"id":2,"n":2,"active":null,"day":"1970-01-02","price":0.01,"created":"1970-01-01T00:00:01"}`, `{"id":3,"n":3,` + defaults,
+		}, r.jsonRows())
+		require.Contains(t, r.firstChange(), `"after":{"id":1,"n":1,`+defaults)
+	})
+}
+
+func TestIngest_AFieldThatWasLeftOutIsNullInOlderRowsDespiteItsDefault(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium, Exclude: []string{"state"}, Options: protocol.Options{Buckets: 1}})
+		c := r.connector()
+		c.keyType, c.fields = "int32", `{"field":"n","type":"int32","default":0},{"field":"state","type":"string","default":"new"}`
+		c.event("c", `"id":1`, `"n":1,"state":"paid"`)
+		c.stored()
+		require.NoError(t, r.alter(`{"exclude":[],"columns":[{"name":"m","path":"n"}]}`))
+		c.event("c", `"id":2`, `"n":2,"state":"sent"`)
+		c.stored()
+		require.Equal(t, []string{`{"id":1,"n":1,"state":null,"m":null}`, `{"id":2,"n":2,"state":"sent","m":2}`}, r.jsonRows())
+	})
+}
+
+func TestIngest_JSONThatLacksAKeyGetsTheDefaultOfItsColumn(t *testing.T) {
+	for name, spec := range map[string]protocol.IngestionSpec{"flexible": {}, "strict": {Strict: true}, "debezium": {Format: protocol.FormatDebezium}} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				fields := columns(t, "id int64, day date, tags list<string> not null, price decimal(9, 2)").Fields()
+				for i, text := range []string{`"2026-01-31"`, `["a"]`, "19.90"} {
+					fields[i+1] = arrowcast.WithDefault(fields[i+1], arrowcast.Default{JSON: text})
+				}
+				options := protocol.Options{PrimaryKey: []string{"id"}, Buckets: 1, AddColumns: true}
+				r.must(r.tables.CreateTable(r.ctx, "rows", arrow.NewSchema(fields, nil), options))
+				r.create(spec)
+				r.produce(0, `{"id":1}`, `{"id":2,"day":null,"tags":[],"price":null,"new":1}`)
+				require.Zero(t, r.caughtUp().Errors)
+				require.Equal(t, []string{
+					`{"id":1,"day":"2026-01-31","tags":["a"],"price":19.90,"new":null}`, `{"id":2,"day":null,"tags":[],"price":null,"new":1}`,
+				}, r.jsonRows())
+			})
+		})
+	}
+}

@@ -1,0 +1,27 @@
+"""Writes values as expressions of DuckDB."""
+
+import re
+from collections.abc import Iterator
+
+import pyarrow as pa
+
+from tidemark._client.quoting import quote_text
+from tidemark._engine.syntax.parser import parser_database
+from tidemark._engine.types import cut_nanoseconds, readable_schema, select_list
+
+_FLOAT = re.compile(r'(?<!")\bFLOAT\b(?!")')  # which has 64 bits for a client of PostgreSQL
+
+
+def literals_of(rows: pa.Table) -> Iterator[tuple[str, list[str | None]]]:
+    """Yields the columns whose values DuckDB can hold. The others stay text, which the server converts when it stores them."""
+    names = [each.name for each in rows.schema if select_list(pa.schema([each])) is None and not cut_nanoseconds(rows[each.name].combine_chunks())]
+    if not names:
+        return
+    rows = rows.select(names)
+    with parser_database().cursor() as cursor:
+        relation = cursor.from_arrow(rows.cast(readable_schema(rows.schema)))
+        texts = relation.project("COLUMNS(*)::VARCHAR").fetchall()
+        kinds = [_FLOAT.sub("REAL", str(kind)) for kind in relation.types]
+    for name, kind, column in zip(names, kinds, zip(*texts, strict=True), strict=True):
+        # A cast would be given PostgreSQL's meaning.
+        yield name, [None if text is None else f"cast_to_type({quote_text(text)}::VARCHAR, NULL::{kind})" for text in column]
