@@ -43,6 +43,7 @@ type scanner struct {
 	pruner     *routing.Pruner
 	filtered   []string // the columns that the filter reads
 	counted    tally
+	planErr    error // reported like that of a scan
 }
 
 func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOptions) (*scanner, error) {
@@ -96,7 +97,7 @@ func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOpt
 		}
 		ticket, bounds := s.template, [2]Position{o.From, o.Until}
 		for i, p := range bounds {
-			if p == Latest() {
+			if p == Latest() && (i == 0 || !endsBetweenStatements(table, o)) {
 				state, err := c.DescribeBucket(ctx, bucket)
 				if err != nil {
 					return nil, err
@@ -109,10 +110,16 @@ func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOpt
 		ticket.To, ticket.ToTimestamp = bounds[1].fields()
 		s.tickets = append(s.tickets, ticket)
 	}
+	if endsBetweenStatements(table, o) {
+		s.planErr = s.endBetweenStatements(ctx, o.From)
+	}
 	return s, nil
 }
 
 func (s *scanner) run(ctx context.Context) error {
+	if s.planErr != nil {
+		return s.planErr
+	}
 	if s.template.Op == flightrpc.OpTail {
 		return s.follow(ctx)
 	}

@@ -156,36 +156,6 @@ func appendRange(ranges []byte, t flightrpc.Scan) []byte {
 	return ranges
 }
 
-// nextRange removes the first range from a grouped ticket, and returns the ticket for its bucket.
-func nextRange(grouped *flightrpc.Scan) (flightrpc.Scan, error) {
-	fields := []uint64{0, 0}
-	if grouped.Pinned {
-		fields = []uint64{0, 0, 0, 0}
-	} else if grouped.Planned != nil {
-		fields = []uint64{0, 0, 0}
-	}
-	for i := range fields {
-		value, n := binary.Uvarint(grouped.Ranges)
-		if n <= 0 || value > math.MaxInt64/2 || (i == 1 && value > math.MaxInt32) {
-			return flightrpc.Scan{}, invalid("the ranges of the ticket are malformed")
-		}
-		fields[i] = value
-		grouped.Ranges = grouped.Ranges[n:]
-	}
-	t := *grouped
-	t.Ranges = nil
-	t.Bucket = protocol.Bucket{Table: t.Bucket.Table, Bucket: int32(fields[1])}
-	if fields[0] > 0 {
-		t.Bucket.Partition = new(int64(fields[0] - 1))
-	}
-	if t.Pinned {
-		setRange(&t, int64(fields[2]), int64(fields[2]+fields[3]))
-	} else if t.Planned != nil {
-		t.Planned = &flightrpc.Planned{Offset: int64(fields[2]), LastCommit: t.Planned.LastCommit}
-	}
-	return t, nil
-}
-
 // scanRanges sends the buckets of a grouped ticket one after the other.
 func (s *Scans) scanRanges(ctx context.Context, grouped flightrpc.Scan, out Output) error {
 	if grouped.Op != flightrpc.OpScan || grouped.SchemaID == nil || grouped.HasRange() || len(grouped.At) > 0 || grouped.Count || grouped.Explain {
@@ -199,9 +169,9 @@ func (s *Scans) scanRanges(ctx context.Context, grouped flightrpc.Scan, out Outp
 		}
 		var tickets []flightrpc.Scan
 		for len(tickets) == 0 || (len(tickets) < atOnce && len(grouped.Ranges) > 0) {
-			t, err := nextRange(&grouped)
+			t, err := grouped.NextRange()
 			if err != nil {
-				return err
+				return invalid("%v", err)
 			}
 			if t.Limit != nil {
 				t.Limit = new(*t.Limit - joined.rows)

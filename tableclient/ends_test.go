@@ -1,0 +1,51 @@
+package tableclient_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow/flight"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/tableclient"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// GetFlightInfo ends bucket 0 at offset 7. Bucket 1, which the table's description lacks, ends at 9 in a ticket with ranges.
+func (*fakeServer) GetFlightInfo(context.Context, *flight.FlightDescriptor) (*flight.FlightInfo, error) {
+	info := &flight.FlightInfo{}
+	for _, ticket := range []flightrpc.Scan{
+		{Bucket: protocol.Bucket{Table: 1}, Pinned: true, Offset: new(int64(0)), To: new(int64(7))},
+		{Bucket: protocol.Bucket{Table: 1}, Pinned: true, Ranges: []byte{0, 1, 4, 5}},
+	} {
+		info.Endpoint = append(info.Endpoint, &flight.FlightEndpoint{Ticket: &flight.Ticket{Ticket: flightrpc.JSON(ticket)}})
+	}
+	return info, nil
+}
+
+// DoGet notes where a scan ends, and sends nothing.
+func (s *fakeServer) DoGet(request *flight.Ticket, _ flight.FlightService_DoGetServer) error {
+	ticket := flightrpc.Scan{To: new(int64(-1))}
+	err := json.Unmarshal(request.Ticket, &ticket)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.received = append(s.received, fmt.Sprintf("bucket %d to %d", ticket.Bucket.Bucket, *ticket.To))
+	return err
+}
+
+func TestAReadOfAWholeTableEndsWhereTheServersPlanDoes(t *testing.T) {
+	for _, until := range []tableclient.Position{{}, tableclient.Latest()} {
+		server := startFakeServer(t)
+		client, err := tableclient.Dial(server.address)
+		require.NoError(t, err)
+		reader, err := client.Read(t.Context(), "t", tableclient.ReadOptions{Until: until})
+		require.NoError(t, err)
+		require.False(t, reader.Next())
+		require.NoError(t, reader.Err())
+		require.ElementsMatch(t, []string{"bucket 0 to 7", "bucket 1 to 9"}, server.batches())
+		require.NoError(t, client.Close())
+	}
+}
