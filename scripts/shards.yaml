@@ -653,6 +653,12 @@ shards:
       - tests: [interop/cluster/view_test.go, interop/capture/view_test.go]
         nightly: VIEW_STEPS=12
 
+  - name: views-expiry
+    about: views of logs whose rows expire on a simulated clock, with statements and power cuts
+    steps:
+      - tests: [interop/views]
+        nightly: VIEW_STEPS=12
+
   - name: views-tpcds
     about: the queries of TPC-DS as views, on the oldest and the newest DuckDB
     peers: [duckdb]

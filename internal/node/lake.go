@@ -25,6 +25,7 @@ func (n *storageStage) newLakeCache() *lakehost.Cache {
 		Policy:        laketable.Policy{SnapshotRetention: c.Tables.LakeSnapshotRetention, Grace: c.Streams.GCGrace, MayExpire: n.clock.MayExpire},
 	}
 	options.Hold = n.holds().OfBucket
+	options.ViewHold = n.holds().jobs.OfRemovedRows
 	options.Published = c.Tables.LakeCatalog != ""
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.IndexDir = filepath.Join(c.DataDir, datadir.LakeIndexDir)

@@ -64,6 +64,8 @@ func (n *storageStage) openTables(context.Context) error {
 	}
 	options.Announce = announce
 	options.MayExpire = n.clock.MayExpire
+	options.ViewHold = n.holds().jobs.OfRemovedRows
+	options.SaveTrim = n.streams.SaveTrim
 	options.ViewRetention = view.NewChangelogRetentions(n.meta, n.tables).Of
 	if datadir.OnHost(c.FS, c.DataDir) {
 		options.KVDir = filepath.Join(c.DataDir, datadir.KVDir)

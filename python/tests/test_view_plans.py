@@ -6,6 +6,7 @@ import os
 import random
 import unittest
 from collections import Counter
+from dataclasses import replace
 from decimal import Decimal
 from typing import Any
 
@@ -131,6 +132,12 @@ class Model:
         self.rows: dict[Any, Row] = {}
         self.log: list[tuple[Row, str]] = []
         self.searches = 0
+        self.scanned = 0  # the rows that searches have found
+        self.removed: list[Row] = []
+        self.hidden = 0  # the oldest rows, which a log loses during a round
+
+    def expire(self, count: int) -> None:
+        self.removed += [self.rows.pop(key) for key in list(self.rows)[:count]]
 
     def write(self, row: Row, deletes: bool = False) -> None:
         key = tuple(row[name] for name in self.key) or len(self.log)
@@ -147,21 +154,28 @@ class Model:
 
 
 class ModelInput:
-    def __init__(self, session: Session, model: Model, columns: list[str], since: int) -> None:
+    def __init__(self, session: Session, model: Model, columns: list[str], since: int, start: int = 0) -> None:
+        """since is the checkpoint's offset, and start that of its first row in a log."""
         self._session = session
         self._model = model
         self._since = since
+        self._start = start
         self.schema = pa.schema(map(model.schema.field, columns))
         self.key = model.key
         self.has_history = True
 
     def rows(self, filter: pc.Expression | None = None) -> str:
         self._model.searches += 1
-        rows = self._model.table().select(self.schema.names)
-        return f"FROM {self._session.load(rows if filter is None else rows.filter(filter))}"
+        rows = self._model.table().select(self.schema.names).slice(self._model.hidden)
+        rows = rows if filter is None else rows.filter(filter)
+        self._model.scanned += rows.num_rows
+        return f"FROM {self._session.load(rows)}"
+
+    def removed(self) -> pa.Table:
+        return pa.Table.from_pylist(self._model.removed[self._start : self._since], self.schema)
 
     def changes(self) -> pa.Table:
-        changes = self._model.log[self._since :]
+        changes = self._model.log[max(self._since, len(self._model.removed)) :]
         rows = pa.Table.from_pylist([row for row, _ in changes], self.schema)
         return rows.append_column("_change", pa.array([kind for _, kind in changes], pa.string())) if self.key else rows
 
@@ -173,8 +187,11 @@ class ModelInput:
 class Rig:
     """Does the server's part for one view."""
 
-    def __init__(self, query: str, primary_key: list[str] | None = None, null_keys: bool = False) -> None:
+    def __init__(self, query: str, primary_key: list[str] | None = None, null_keys: bool = False, **settings: bool) -> None:
+        """settings may have expires, is_counted and has_outlived."""
         self.query = query
+        self.outcome: dict[str, Any] = {}
+        self._settings = settings
         self.sources = {name: Model(table.schema, table.key) for name, table in TABLES.items()}
         self._primary_key = primary_key or []
         self._database = duckdb.connect(config={"threads": 1})
@@ -182,35 +199,40 @@ class Rig:
         self._plan(null_keys)
 
     def _plan(self, null_keys: bool) -> None:
-        planner = Planner(Session(self._database.cursor()), self.query, list(TABLES), TABLES.__getitem__)
-        self.plan, schema = planner.plan(self._primary_key, null_keys)
+        expires = self._settings.get("expires", False)
+        tables = {name: replace(table, expires=expires and not table.key) for name, table in TABLES.items()}
+        planner = Planner(Session(self._database.cursor()), self.query, list(TABLES), tables.__getitem__)
+        self.plan, schema = planner.plan(self._primary_key, null_keys, True, self._settings.get("is_counted"))
         self.program = Program.of(json.loads(json.dumps(self.plan["program"])))
         self.view = Model(schema, self.plan["key"])
         self._checkpoint: dict[str, int] = {}
+        self._starts: dict[str, int] = {}
 
     def _round(self) -> Round:
         session = Session(self._database.cursor())
         since = self._checkpoint
         sources = {
-            name: ModelInput(session, self.sources[name], columns, since.get(name, 0))
+            name: ModelInput(session, self.sources[name], columns, since.get(name, 0), self._starts.get(name, 0))
             for name, columns in self.program.columns.items()
         }
         view = ModelInput(session, self.view, self.view.schema.names, since.get("", 0))
-        return Round(session, self.program, view, sources)
+        return Round(session, self.program, view, sources, self._settings.get("has_outlived", False))
 
-    def run(self, cut: random.Random | None = None) -> int:
+    def run(self, cut: random.Random | None = None, is_full: bool = False) -> int:
         """Returns how many rows it has written. With cut, only some are, and the checkpoint stays."""
         is_first = not self._checkpoint and not (self.program.kind == "add" and self.program.main == "default.log")
-        outcome, (_, batches) = self._round().run(is_first or self.program.kind == "full")
+        outcome, (_, batches) = self._round().run(is_first or is_full or self.program.kind == "full")
         if "null_key" in outcome:
             self._plan(null_keys=True)
             return self.run(cut)
-        assert not outcome
+        self.outcome = outcome
+        assert outcome.keys() <= {"has_scanned", "failing", "unadjusted"}, outcome
         rows = [row for batch in batches for row in batch.to_pylist() if not cut or cut.random() < 0.5]
         for row in rows:
             self.view.write(row, row.pop("tidemark:deleted"))
         if not cut:
             self._checkpoint = {name: len(model.log) for name, model in [*self.sources.items(), ("", self.view)]}
+            self._starts = {name: len(model.removed) for name, model in self.sources.items()}
         return len(rows)
 
     def verify(self) -> dict[str, Any]:
@@ -316,6 +338,96 @@ class ViewPlanTest(unittest.TestCase):
             self.assertEqual(rig.shown(), rig.expected())
         verified = rig.verify()
         self.assertEqual((verified["missing"], verified["extra"]), (0, 0), verified)
+
+    def test_every_plan_follows_logs_that_lose_rows_before_and_during_its_rounds(self) -> None:
+        seed = int(os.environ.get("TEST_SEED", "1"))
+        for number, (text, (_, kind)) in enumerate(QUERIES.items()):
+            for is_counted in {"add": [True, False], "full": []}.get(kind, [True]):  # the plans of 0.11.0 have no counts
+                with self.subTest(query=text.format("log"), is_counted=is_counted, seed=seed):
+                    rig = Rig(text.format("log"), expires=True, is_counted=is_counted)
+                    self.follow_expiry(rig, random.Random(f"{seed} {number}"))
+
+    def follow_expiry(self, rig: Rig, r: random.Random) -> None:
+        logs = [rig.sources["default.log"], rig.sources["s.visits"]]
+        for at in range(int(os.environ.get("VIEW_ROUNDS", "4")) + 1):
+            for _ in range(r.choice([0, 1, 2]) if at else 3):
+                change(rig, r, nulls=0.2)
+            for log in logs if at else ():
+                log.expire(r.choice([1, 2, 6]))
+            if r.random() < 0.3:
+                rig.run(cut=r)
+                logs[0].expire(1)
+            logs[0].hidden = r.choice([0, 0, 3])
+            rig.run()
+            if logs[0].hidden:
+                logs[0].expire(logs[0].hidden)
+                logs[0].hidden = 0
+                rig.run(is_full="has_scanned" in rig.outcome)
+            self.assertEqual(rig.shown(), rig.expected())
+
+    def test_an_expiry_reads_no_other_rows_than_those_of_groups_that_it_leaves_in_doubt(self) -> None:
+        minute = "date_trunc('minute', ts) m"
+        for query, most in {
+            "select city, count(*) c, sum(n) s, avg(n) a from log group by city": 0,
+            "select city, sum(n) s from log group by city": 0,
+            "select city, max(n) hi from log group by city": 0,
+            "select city, n // 50 x from log where n <> 1": 0,
+            "select city from (from log union all from s.visits)": 0,
+            "select region, sum(n) s from log join s.shops using (shop) group by region": 0,
+            "select id, region from log join s.shops using (shop)": 0,
+            f"select {minute}, min(n) lo, sum(f) f from log group by m": 20,
+            f"select {minute}, median(n) mid from log group by m": 20,
+        }.items():
+            with self.subTest(query):
+                rig = Rig(query, expires=True)
+                log = rig.sources["default.log"]
+                rig.sources["s.shops"].write({"shop": 1, "region": "N"})
+                for n in range(301):
+                    if n == 300:
+                        rig.run()
+                        log.scanned = rig.view.scanned = 0
+                        log.expire(7)
+                    log.write(fact(id=n, city="ab"[n > 2], shop=1, ts=START + dt.timedelta(seconds=12 * n), n=n, f=n / 3))
+                rig.run()
+                self.assertEqual(rig.shown(), rig.expected())
+                self.assertLessEqual(log.scanned + rig.view.scanned, most)
+
+    def test_a_view_that_lacks_a_removed_row_asks_to_be_computed_again(self) -> None:
+        union = "select city from (from log union all from s.visits)"
+        for query, key in ("select city from log", []), (union, ["city"]), ("select city, count(*) c from log group by 1", []):
+            with self.subTest(query=query, key=key):
+                rig = Rig(query, key, expires=True)
+                rig.sources["default.log"].write(fact(city="a"))
+                rig.run()
+                rig.view.rows.clear()
+                rig.sources["default.log"].expire(1)
+                self.assertRaisesRegex(AssertionError, "lacks_removed", rig.run)
+
+    def test_totals_that_outlive_their_rows_lose_the_deleted_ones_and_name_what_stays(self) -> None:
+        query = "select city, count(*) c, sum(n) s, sum(f) f, max(n) hi, min(n) lo from log group by city"
+        rig = Rig(query, is_counted=True, has_outlived=True)
+        log = rig.sources["default.log"]
+        for city, n in ("gone", 1), ("a", 5), ("a", 9), ("a", 7), ("a", 2):
+            log.write(fact(city=city, n=n, f=n / 2))
+        rig.run()
+        log.expire(2)
+        rig.run()
+        self.assertEqual((rig.shown(), rig.outcome), (rig.expected(), {}))
+        log.expire(1)
+        rig.run()
+        self.assertEqual((list(rig.shown()), rig.outcome), (["['a', 2, Decimal('9'), 4.5, 9, 2]"], {"unadjusted": ["hi"]}))
+        self.assertEqual(log.searches, 0)
+
+    def test_a_failing_row_of_a_replaced_log_is_counted_when_it_comes_and_when_it_goes(self) -> None:
+        rig = Rig("select sum(city::int) s from log", has_outlived=True)
+        log = rig.sources["default.log"]
+        for city in "seven", "1", "2", "eight", "4":
+            log.write(fact(city=city))
+        rig.run()
+        self.assertEqual(rig.outcome, {"failing": 2})
+        log.expire(4)
+        rig.run()
+        self.assertEqual((rig.shown(), rig.outcome), (rig.expected(), {"failing": -2}))
 
     def test_generated_joins_of_subqueries_equal_their_queries(self) -> None:
         first = int(os.environ.get("TEST_SEED", "1")) * 1000

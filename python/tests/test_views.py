@@ -474,13 +474,57 @@ class ViewTest(ServerTest):
         with self.assertRaisesRegex(tidemark.Error, "--allow-loss"):
             self.db.views.rebuild(v)
         self.db.rebuild_table(self.named("@.orders"), buckets=2)
-        with self.assertRaises(subprocess.CalledProcessError):  # which drops the old table, but leaves the paused view
-            self.run_command("table purge @.orders --execute 2>/dev/null")
+        self.assertRegex(self.run_command("table purge @.orders --execute 2>&1 || true"), "__old_.* stays for a view")
+        self.db.views.resume(v)
+        self.assertEqual(self.rows("@.v"), [("Bergen", 5), ("Oslo", 7)])
+        self.db.views.pause(v)
+        self.db.drop_table(self.db.rebuild_table(self.named("@.orders"), buckets=1).old_table or "")
         self.db.views.resume(v)
         with self.assertRaisesRegex(tidemark.ViewStoppedError, "view rebuild .* --allow-loss"):
             self.db.views.wait(v)
         self.db.views.pause(v)
         self.assertEqual(self.db.table(v).count_rows(), 2)
+
+    def test_erasing_one_person_keeps_the_totals_of_expired_rows(self) -> None:
+        self.orders(buckets=1)
+        self.write((1, "Oslo", 5), (2, "Oslo", 7), (3, "Oslo", 90), (4, "Secret", 1), (5, "Oslo", 2))
+        self.create("@.v", TOTALS, keep_expired=True)
+        self.trim(2)
+        self.db.sql(self.named("delete from @.orders where id = 4"))
+        report = self.run_command("table purge @.orders --execute 2>&1")
+        self.assertRegex(report, "keeps the groups and totals of rows that have expired")
+        self.assertNotIn("Secret", self.run_command("read @.v --changes"))
+        self.assertEqual(self.rows("@.v"), [("Oslo", 104)])
+
+        self.create("@.top", TOTALS.replace("sum", "max"), keep_expired=True)
+        self.create("@.copy", "select city, total from @.orders", keep_expired=True)
+        self.write((6, "Oslo", 90), (7, "Oslo", 100))
+        for name in "@.v", "@.top", "@.copy":
+            self.db.views.wait(self.named(name))
+        self.trim(1)
+        self.run_command("view pause @.v @.copy")
+        self.write((8, "Molde", 3))
+        self.db.sql(self.named("delete from @.orders where total >= 90"))
+        self.db.rebuild_table(self.named("@.orders"), buckets=2)
+        self.db.sql(self.named("update @.orders set total = total + 1"))
+        self.run_command("view resume @.v @.copy")
+        self.write((9, "Molde", 10))
+        self.assertEqual(self.rows("@.v"), [("Molde", 14), ("Oslo", 105)])
+        self.assertEqual(self.rows("@.copy"), [("Molde", 10), ("Molde", 4), ("Oslo", 3), ("Oslo", 90)])
+        self.assertEqual(self.rows("@.top"), [("Molde", 10), ("Oslo", 100)])
+        self.assertRegex(self.run_command("table purge @.orders --execute 2>&1 || true"), r'top" could not take .* columns \["total"\]')
+
+    def test_a_statement_cures_a_view_that_has_outlived_rows_of_the_row_at_which_it_stopped(self) -> None:
+        self.orders(buckets=1)
+        self.write((1, "5", 0), (2, "7", 0))
+        self.create("@.v", "select sum(city::int) as total from @.orders", keep_expired=True)
+        self.trim(1)
+        self.write((3, "three", 0), (4, "four", 0), (5, "1", 0))
+        self.db.sql(self.named("delete from @.orders where id = 3"))
+        with self.assertRaisesRegex(tidemark.ViewStoppedError, "fails on rows of its source: 1"):
+            self.db.views.wait(self.named("@.v"))
+        self.db.sql(self.named("update @.orders set city = '4' where id = 4"))
+        self.assertEqual(self.rows("@.v", "total"), [(17,)])
 
     def test_every_plan_follows_a_log_that_loses_rows(self) -> None:
         for retention, plan in (None, "append"), (dt.timedelta(days=400), "recompute"):

@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/changelogmap"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/kafkalog"
 )
 
@@ -62,6 +63,9 @@ func (h *Holds) OfPartition(topic [16]byte, index int32) kafkalog.Hold {
 
 // OfBucket returns the hold on the log of a table's bucket: that of its views, and of the ingestions of its changelog.
 func (h *Holds) OfBucket(id meta.BucketID) kafkalog.Hold { return h.onBucket(id).union() }
+
+// OfRemovedRows returns what views need of the rows that leave a bucket of a log.
+func (h *Holds) OfRemovedRows(id meta.BucketID) tablethost.ViewHold { return h.views.OfRemovedRows(id) }
 
 // KeepsReplaced reports whether a job still needs a table that a rebuild has replaced. Jobs go through such tables in their order, so
 // one that is behind needs all later ones too, even if they are empty.

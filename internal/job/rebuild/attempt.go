@@ -45,6 +45,8 @@ type attempt struct {
 	copied map[string]bool
 	// updates is nil unless a statement updates rows.
 	updates *updates
+	// difference is nil unless a job needs the rows that a statement changes.
+	difference *storedDifference
 	// leftOut is set by the loader's finish.
 	leftOut int64
 	// copiedMs is when the latest pass of a copy began, in ms since 1970. It has all earlier changes.
@@ -122,6 +124,9 @@ func (a *attempt) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer a.updates.close()
+	if a.difference, err = a.saveDifference(ctx); err != nil {
+		return err
+	}
 	if a.record.Refill != nil {
 		a.loader = newRefiller(a)
 	} else {

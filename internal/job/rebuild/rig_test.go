@@ -47,6 +47,8 @@ type rig struct {
 	recovery    RecoveryCatalog
 	disk        *Disk
 	nodeID      int32
+
+	differenceReader DifferenceReader
 }
 
 // hooks stands for the ingestions, and lets a test act at the steps of a swap.
@@ -140,6 +142,7 @@ func (r *rig) startService() {
 		Store: func(context.Context) (objstore.Store, error) { return r.node.Objects(), nil },
 	})
 	s.AddFiller(Ingestion, r.hooks)
+	s.SetDifferenceReader(r.differenceReader)
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
 	following.Go(func() {

@@ -20,7 +20,10 @@ import (
 //
 //	rebuilds/CLUSTER/TABLE/SOURCE-where       while the rebuild runs
 //	rebuilds/CLUSTER/TABLE/SOURCE-findings    once it has stopped, until the table is purged or gone
+//	rebuilds/CLUSTER/TABLE/SOURCE-difference-ATTEMPT-PART    for as long as the old table
 const (
+	differenceObjects = "difference-"
+
 	whereObject    = "where"
 	findingsObject = "findings"
 )
@@ -113,8 +116,12 @@ func (s *Service) Erase(ctx context.Context, table meta.TableID) error {
 				keys = append(keys, object.Key)
 			}
 		}
-		if r, err := loadRecord(view, table); err == nil && r.isRunning() {
+		r, err := loadRecord(view, table)
+		if err == nil && r.isRunning() {
 			keys = slices.DeleteFunc(keys, func(key string) bool { return key == s.objectKey(r, whereObject) })
+		}
+		if _, exists := view.TableByID(table); exists && err == nil && (r.isRunning() || r.hasDifference()) {
+			keys = slices.DeleteFunc(keys, func(key string) bool { return strings.HasPrefix(key, s.objectKey(r, differenceObjects)) })
 		}
 		return store.Delete(ctx, keys...)
 	})

@@ -54,6 +54,8 @@ type Service struct {
 	fillers map[Kind]Filler
 	memory  *budget.Budget
 	workers *jobs.Runner[meta.TableID, *worker]
+	// differenceReader may be nil.
+	differenceReader DifferenceReader
 
 	freeing sync.Mutex // held while old copies are deleted early
 	// hasGarbage is set if a statement may have left objects since then.

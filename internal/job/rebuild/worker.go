@@ -46,6 +46,9 @@ func (w *worker) Run(ctx context.Context) error {
 	if err := w.service.deleteCondition(ctx, w.record); err != nil {
 		return err
 	}
+	if err := w.service.deleteUnusedDifferences(ctx, w.record); err != nil {
+		return err
+	}
 	if old != nil {
 		if successor := successorOfSetAside(w.o.Meta.View(), old.Table); successor != nil {
 			return w.retireSetAside(ctx, old, successor.ID)

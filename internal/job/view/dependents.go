@@ -18,6 +18,7 @@ type Dependents struct {
 	definitions *definitions
 	observer    *observer
 	waits       *waits
+	positions   *Positions
 }
 
 // CheckUnused implements [tableservice.Views].
@@ -77,10 +78,10 @@ func (dp *Dependents) Query(id meta.TableID) string {
 type purgingKey struct{}
 
 // Purge implements [tableservice.Views].
-func (dp *Dependents) Purge(ctx context.Context, t *tablecatalog.Table) (left []string, err error) {
+func (dp *Dependents) Purge(ctx context.Context, t *tablecatalog.Table) (result protocol.Purge, err error) {
 	views, err := dp.definitions.viewsWith(func(d *definition) bool { return slices.Contains(d.allSources(), t.Name) })
 	if err != nil {
-		return nil, err
+		return result, err
 	}
 	purging, _ := ctx.Value(purgingKey{}).([]string)
 	ctx = context.WithValue(ctx, purgingKey{}, append(slices.Clone(purging), t.Name))
@@ -90,25 +91,46 @@ func (dp *Dependents) Purge(ctx context.Context, t *tablecatalog.Table) (left []
 			continue
 		}
 		purged[v.name] = true
-		if err := dp.waits.await(ctx, v.name, 0); err != nil { // whose text may quote rows
-			if ctx.Err() != nil {
-				return nil, err
-			}
-			left = append(left, fmt.Sprintf("view %q is paused or stopped, and may have deleted rows; resume, repair or delete it, and purge again", v.name))
-			continue
-		}
-		result, err := dp.o.Tables.Purges.PurgeTable(ctx, protocol.Named{Name: v.name})
-		if err != nil {
-			return nil, fmt.Errorf("view %q: %w", v.name, err)
-		}
-		for _, sentence := range result.Left {
-			left = append(left, fmt.Sprintf("view %q: %s", v.name, sentence))
-		}
-		if c, err := loadCheckpoint(dp.o.Meta.View(), v.def.table); err != nil || c.Outlives {
-			left = append(left, fmt.Sprintf("view %q keeps what it made of trimmed rows; run 'tidemark view rebuild %[1]s --allow-loss', and purge again", v.name))
+		if err := dp.purgeView(ctx, v.name, &result); err != nil {
+			return result, err
 		}
 	}
-	return left, nil
+	return result, nil
+}
+
+// purgeView adds to a result what is left in one view.
+func (dp *Dependents) purgeView(ctx context.Context, name string, result *protocol.Purge) error {
+	if err := dp.waits.await(ctx, name, 0); err != nil { // whose text may quote rows
+		if ctx.Err() != nil {
+			return err
+		}
+		result.Left = append(result.Left, fmt.Sprintf("view %q is paused or stopped, and may have deleted rows; resume, repair or delete it, and purge again", name))
+		return nil
+	}
+	own, err := dp.o.Tables.Purges.PurgeTable(ctx, protocol.Named{Name: name})
+	if err != nil {
+		return fmt.Errorf("view %q: %w", name, err)
+	}
+	for _, sentence := range own.Left {
+		result.Left = append(result.Left, fmt.Sprintf("view %q: %s", name, sentence))
+	}
+	for _, note := range own.Notes {
+		if !slices.Contains(result.Notes, note) {
+			result.Notes = append(result.Notes, note)
+		}
+	}
+	t, d, err := dp.definitions.lookUp(name) // it may have been rebuilt to catch up
+	if err != nil {
+		return err
+	}
+	c, err := loadCheckpoint(dp.o.Meta.View(), t.ID)
+	describeKept(result, name, d, c)
+	return err
+}
+
+// NeedsReplaced implements [tableservice.Views].
+func (dp *Dependents) NeedsReplaced(id meta.TableID) bool {
+	return dp.o.Rebuilds.CopyOf(id) != nil && dp.positions.CarriesTotalsThrough(id)
 }
 
 // Repaired implements [tableservice.Views].

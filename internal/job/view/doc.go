@@ -37,8 +37,8 @@
 //
 // A view belongs to the id of its table. A new definition is thus a second view, in the staged table of a rebuild.
 //
-// A view whose log loses old rows is computed again, unless its author has chosen to keep them. If it is a log itself, that takes a
-// rebuild, so a view of a log with a retention gets a key instead.
+// A view whose log loses old rows takes them out, unless its author has chosen to keep them; see removed.go. If it is a log itself,
+// that takes a rebuild, so a view of a log with a retention gets a key instead. statement.go has how a view that keeps them follows a DELETE.
 //
 // A plan records the keys and types of its sources, and a round that finds others starts such a rebuild. Only expiry may leave
 // totals behind, so a user's drop of a partition is first noted in the definition. Errors can quote rows, so they stay in the
@@ -64,7 +64,7 @@
 //
 // The equalities of joins link the tables into a tree. A round follows it from changed rows up to the first table, and then down
 // to the rows that those need. If the first table is a log and no other changes, the round just adds its new rows or their
-// totals. That plan is still recompute, since a change of a joined table needs the log's older rows.
+// totals, and subtracts the removed ones. That plan is still recompute, since a change of a joined table needs the log's older rows.
 //
 // Rounds share the node's SQL workers, and a view's last round tells how long its next will take. A round that is preempted
 // starts again, and counts as twice as long as it ran, which bounds the lost work.

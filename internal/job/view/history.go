@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -58,8 +59,20 @@ func (w *worker) inherit(ctx context.Context, s situation, p *pace) error {
 		return err
 	}
 	next := s.inheritance(former, rows.endingAt(c.View))
+	if w.def.AppliesStatement != 0 {
+		source := d.Planned.Sources[0]
+		_, copied, start := w.copyOf(d, source, c.Sources[source])
+		if copied == nil || c.Sources[source].Table != w.def.AppliesStatement {
+			return lossError(w.name(s), fmt.Sprintf("the rows that a statement has changed in its source %q are gone", source))
+		}
+		next.difference = &differenceRead{old: w.def.AppliesStatement, end: copied.DifferenceParts}
+		c.Sources = moment{source: start}
+	}
 	if !next.isPartial {
 		next.next.Sources = w.observer.withColumnsOf(w.def, d, c.Sources)
+		next.next.DifferenceParts = c.DifferenceParts
+		next.next.Failing = c.Failing
+		next.next.Unadjusted = c.Unadjusted
 		next.next.Upstream = c.Upstream
 		next.next.Repairs = c.Repairs
 		next.next.Skips = c.Skips
@@ -105,37 +118,53 @@ func (ob *observer) withColumnsOf(d, old *definition, sources moment) moment {
 // followRebuilds replaces each log that was rebuilt with the table in which a view that outlives its rows must go on.
 func (w *worker) followRebuilds(ctx context.Context, s *situation) error {
 	for name, source := range s.sources {
-		columns := w.def.Planned.Columns[name]
+		stored := s.last.Sources[name].Table
 		for s.last.Outlives && w.def.accumulates(source.table) && s.last.Sources[name].Table != source.Table {
 			was := s.last.Sources[name]
-			copied := w.o.Rebuilds.CopyOf(was.Table)
-			old, err := w.o.Catalog.ByID(was.Table)
-			if err != nil || copied == nil || !keepsColumns(copied.Shape, columns) || !keepsValues(old, columns, was.Columns) {
+			old, copied, start := w.copyOf(w.def, name, was)
+			if copied == nil {
 				break // the step finds that the view cannot go on
 			}
 			rest, err := w.observer.observe(ctx, old)
 			if err != nil {
 				return err
 			}
-			if rest.exceeds(was) || w.def.hasDropped(was, rest.position) {
-				rest.Columns = hashColumns(old, columns)
-				s.sources[name] = rest
-				break
+			isRead := !rest.exceeds(was) && !w.def.hasDropped(was, rest.position)
+			if isRead && copied.DifferenceParts == 0 {
+				s.last.Sources = maps.Clone(s.last.Sources)
+				s.last.Sources[name] = start
+				continue
 			}
-			next, err := w.o.Catalog.ByID(copied.Table)
-			if err != nil {
-				break
+			rest.Columns = hashColumns(old, w.def.Planned.Columns[name])
+			s.sources[name] = rest
+			if isRead && was.Table == stored { // otherwise a round first stores the position, from which an heir would go on
+				s.statement = &statement{old: old.ID, start: start, parts: copied.DifferenceParts}
 			}
-			start := position{Table: next.ID, Buckets: map[bucket]span{}}
-			start.Columns.Values = hashVersion(next, int(copied.Schema), columns).Values // without Types, a round is due
-			for id, end := range copied.Ends {
-				start.Buckets[bucket{partition: id.Partition, number: id.Bucket}] = span{End: end}
-			}
-			s.last.Sources = maps.Clone(s.last.Sources)
-			s.last.Sources[name] = start
+			break
 		}
 	}
 	return nil
+}
+
+// copyOf returns the replaced table of a position in a source, its copy, and the position in that after the copied rows. The copy is nil
+// if a view cannot go on in it.
+func (w *worker) copyOf(d *definition, source string, was position) (old *tablecatalog.Table, _ *rebuild.Copy, start position) {
+	columns := d.Planned.Columns[source]
+	copied := w.o.Rebuilds.CopyOf(was.Table)
+	old, err := w.o.Catalog.ByID(was.Table)
+	if err != nil || copied == nil || !keepsColumns(copied.Shape, columns) || !keepsValues(old, columns, was.Columns) {
+		return nil, nil, start
+	}
+	next, err := w.o.Catalog.ByID(copied.Table)
+	if err != nil {
+		return nil, nil, start
+	}
+	start = position{Table: next.ID, Buckets: map[bucket]span{}}
+	start.Columns.Values = hashVersion(next, int(copied.Schema), columns).Values // without Types, a round is due
+	for id, end := range copied.Ends {
+		start.Buckets[bucket{partition: id.Partition, number: id.Bucket}] = span{End: end}
+	}
+	return old, copied, start
 }
 
 // keepsColumns reports whether some columns have the same values after a rebuild, perhaps in other types.

@@ -3,10 +3,12 @@ package view
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 )
 
 // Positions tells how far the views of a table have read it. It goes by their checkpoints in the metadata, so it also knows of those
@@ -27,7 +29,9 @@ type sourceReader struct {
 	sources []string
 	// mayKeepExpired says that the view keeps what it has made of expired rows, if its source is a log.
 	mayKeepExpired bool
-	last           checkpoint
+	// removedWait is how long the rows that leave a log stay for the view, or 0 if it does not read them.
+	removedWait time.Duration
+	last        checkpoint
 }
 
 // NewPositions reads nothing yet.
@@ -66,6 +70,40 @@ func (ps *Positions) In(id meta.BucketID) map[string]int64 {
 		offsets[name] = next
 	}
 	return offsets
+}
+
+// A view gets its interval and minRemovedWait to take out removed rows. Expired rows must leave the store soon, so one with an interval
+// above maxRemovedInterval is computed again instead.
+const (
+	minRemovedWait     = 5 * time.Minute
+	maxRemovedInterval = time.Hour
+)
+
+// OfRemovedRows returns what the views of a log need of the rows that leave one of its buckets. A view that is paused or stopped needs
+// none, and is computed again.
+func (ps *Positions) OfRemovedRows(id meta.BucketID) (hold tablethost.ViewHold) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	state := ps.refreshLocked()
+	t, exists := state.TableByID(id.Table)
+	if !exists || t.Kind != meta.LogTable || state.Level() < meta.LevelRelease0120 {
+		return hold
+	}
+	for _, r := range ps.readers[t.Name] {
+		c := r.checkpoint(state)
+		if r.removedWait == 0 || c.IsStopped || hasEnded(state, r.table) {
+			continue
+		}
+		var from int64 // a view that is being computed from all rows needs whatever is removed meanwhile
+		if read := c.Sources[t.Name]; read.Table == t.ID {
+			from = read.Buckets[bucket{partition: id.Partition, number: id.Bucket}].Start
+		}
+		if hold.Wait == 0 || from < hold.From {
+			hold.From = from
+		}
+		hold.Wait = max(hold.Wait, r.removedWait)
+	}
+	return hold
 }
 
 // readerOf returns nil unless a table is a view. The caller must not use the result's checkpoint, which ps.mu guards.
@@ -118,6 +156,7 @@ func (r *sourceReader) checkpoint(state *meta.State) checkpoint {
 		if err == nil {
 			r.last.Sources = last.Sources
 			r.last.Outlives = last.Outlives
+			r.last.IsStopped = last.IsStopped
 		}
 	}
 	return r.last
@@ -137,6 +176,9 @@ func (ps *Positions) refreshLocked() *meta.State {
 			continue
 		}
 		r := &sourceReader{table: id, sources: d.Planned.Sources, mayKeepExpired: !d.DropsExpired && d.Planned.onlyReadsChanges()}
+		if d.takesOutRemoved() && !d.Paused && d.interval() <= maxRemovedInterval {
+			r.removedWait = minRemovedWait + d.interval()
+		}
 		ps.byTable[id] = r
 		for _, source := range d.Planned.Sources {
 			ps.readers[source] = append(ps.readers[source], r)

@@ -2,6 +2,7 @@ package view
 
 import (
 	"testing"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
@@ -9,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -78,4 +80,38 @@ func TestAViewWithTotalsOfExpiredRowsHoldsEachReplacedLogThatItHasYetToPass(t *t
 	require.Equal(t, []bool{false, true}, heldAt(second, true))
 	require.Equal(t, []bool{false, false}, heldAt(present, true))
 	require.Empty(t, positions.In(meta.BucketID{Table: second, Partition: meta.NoPartition}))
+}
+
+func TestOnlyARunningViewThatTakesRemovedRowsOutHoldsThem(t *testing.T) {
+	for name, c := range map[string]struct {
+		level meta.Level
+		edit  func(*definition, *checkpoint)
+		holds bool
+	}{
+		"running":            {meta.NewestLevel, func(*definition, *checkpoint) {}, true},
+		"beside 0.11.0":      {meta.LevelRelease0120 - 1, func(*definition, *checkpoint) {}, false},
+		"paused":             {meta.NewestLevel, func(d *definition, _ *checkpoint) { d.Paused = true }, false},
+		"stopped":            {meta.NewestLevel, func(_ *definition, c *checkpoint) { c.IsStopped = true }, false},
+		"keeps expired rows": {meta.NewestLevel, func(d *definition, _ *checkpoint) { d.DropsExpired = false }, false},
+		"once a day":         {meta.NewestLevel, func(d *definition, _ *checkpoint) { d.IntervalMs = 24 * time.Hour.Milliseconds() }, false},
+	} {
+		log := logAtLevel(t, c.level)
+		tables := tablecatalog.New(log, tablecatalog.Options{})
+		var ids []meta.TableID
+		for _, table := range []string{"default.source", "default.view"} {
+			created, err := tables.Create(t.Context(), table, arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil), protocol.Options{})
+			require.NoError(t, err)
+			ids = append(ids, created.ID)
+		}
+		d := &definition{DropsExpired: true, Planned: planned{ViewPlan: protocol.ViewPlan{Kind: protocol.PlanAdd, Sources: []string{"default.source"}}}}
+		last := checkpoint{Sources: moment{"default.source": {Table: ids[0], Buckets: map[bucket]span{{partition: meta.NoPartition}: {Start: 3, End: 8}}}}}
+		c.edit(d, &last)
+		require.NoError(t, jobrecord.Save(t.Context(), log, tablecatalog.ViewKey(ids[1]), d, nil))
+		require.NoError(t, saveRecord(t.Context(), log, checkpointKey(ids[1]), 0, last))
+		var want tablethost.ViewHold
+		if c.holds {
+			want = tablethost.ViewHold{From: 3, Wait: minRemovedWait + defaultInterval}
+		}
+		require.Equal(t, want, NewPositions(log).OfRemovedRows(meta.BucketID{Table: ids[0], Partition: meta.NoPartition}), name)
+	}
 }

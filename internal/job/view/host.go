@@ -89,7 +89,7 @@ func (h *Host) start(state *meta.State, id meta.TableID, job *supervisor.Job) (*
 	}
 	return &worker{
 		o: h.o, definitions: h.definitions, observer: h.observer, sql: h.sql, refills: h.refills, attempts: &h.attempts,
-		def: d, job: job, wake: make(chan struct{}, 1), sliceRows: sliceRows, failedRequests: map[meta.TableID]uint64{},
+		def: d, program: d.Planned.program(), job: job, wake: make(chan struct{}, 1), sliceRows: sliceRows, failedRequests: map[meta.TableID]uint64{},
 	}, nil
 }
 

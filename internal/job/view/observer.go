@@ -21,17 +21,21 @@ type observed struct {
 	position
 	// isOpen says that a bucket can get rows without a change of the metadata.
 	isOpen bool
+	// keptFrom has, for the buckets that may store rows below their starts, the first offset of those.
+	keptFrom map[bucket]int64
 	// For a view, inputs is what it has read at the position, and snapshots are the snapshots of its checkpoint.
 	inputs    moment
 	snapshots []snapshot
 }
+
+func (o observed) isReplaced() bool { return o.table.Lifecycle.Phase == tablecatalog.Retired }
 
 // observe opens no bucket. The end of a closed one is as of this node's metadata.
 func (ob *observer) observe(ctx context.Context, t *tablecatalog.Table) (observed, error) {
 	ctx, cancel := context.WithTimeout(ctx, tableservice.CallTimeout)
 	defer cancel()
 	state := ob.o.Meta.View()
-	o := observed{table: t, Table: t.ID, Buckets: map[bucket]span{}}
+	o := observed{table: t, Table: t.ID, Buckets: map[bucket]span{}, keptFrom: map[bucket]int64{}}
 	for partition := range t.Partitions() {
 		for number := range partition.Buckets() {
 			b := bucket{partition: partition.ID, number: number}
@@ -44,6 +48,9 @@ func (ob *observer) observe(ctx context.Context, t *tablecatalog.Table) (observe
 				return o, err
 			}
 			o.Buckets[b] = span{Start: min(extent.Start, end), End: end}
+			if extent.KeptFrom() < extent.Start {
+				o.keptFrom[b] = extent.KeptFrom()
+			}
 			placed, _ := state.Bucket(o.id(b))
 			stream, _ := state.Stream(placed.Stream)
 			o.isOpen = o.isOpen || stream.Opened
@@ -209,7 +216,7 @@ func (ob *observer) remaining(p position) position {
 
 // hasReached reports whether a checkpoint reflects all that had happened to the sources when they were observed.
 func (ob *observer) hasReached(d *definition, c checkpoint, targets map[string]observed) bool {
-	if !c.IsFilled || c.Repairs != d.Repairs {
+	if !c.IsFilled || c.Repairs != d.Repairs || c.Failing > 0 {
 		return false
 	}
 	state := ob.o.Meta.View()

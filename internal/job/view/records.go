@@ -57,6 +57,8 @@ type definition struct {
 	Skips   int `json:"skips,omitempty"`
 	// DroppedPartitions are the partitions of logs that a user has dropped, which the view must not take as expired.
 	DroppedPartitions []partitionID `json:"dropped_partitions,omitempty"`
+	// AppliesStatement, unless 0, is the table whose statement an heir applies to the rows that it copies.
+	AppliesStatement meta.TableID `json:"applies_statement,omitempty"`
 
 	table meta.TableID
 	// inheritedColumns, unless nil, asks for a plan that inherits from a view which reads these.
@@ -168,6 +170,14 @@ type checkpoint struct {
 	Outlives bool `json:"outlives,omitempty"`
 	Repairs  int  `json:"repairs,omitempty"`
 	Skips    int  `json:"skips,omitempty"`
+	// MayLackRows says that a log lost rows while the round scanned it, so that the view may lack some of those already.
+	MayLackRows bool `json:"may_lack_rows,omitempty"`
+	// DifferenceParts counts the applied parts of the statement that has replaced the source's table.
+	DifferenceParts int `json:"difference_parts,omitempty"`
+	// Failing counts the rows that rounds have passed over because the query fails on them, and that no statement has removed yet.
+	Failing int64 `json:"failing,omitempty"`
+	// Unadjusted names the columns that may still show a row which a statement has removed.
+	Unadjusted []string `json:"unadjusted,omitempty"`
 	// IsHeld says that release 0.11.0 or a later one has stored it, so no partition with later rows expires.
 	IsHeld bool `json:"held,omitempty"`
 	// IsStopped says that a later attempt has failed and needs a person, so that reads fail on every node, also while no worker
@@ -177,6 +187,15 @@ type checkpoint struct {
 	Source uint64 `json:"source,omitempty"`
 
 	stored uint64 // the version of the key
+}
+
+// forgetHistory is for a view that is computed from the present rows.
+func (c *checkpoint) forgetHistory() {
+	c.Outlives = false
+	c.MayLackRows = false
+	c.DifferenceParts = 0
+	c.Failing = 0
+	c.Unadjusted = nil
 }
 
 func checkpointKey(id meta.TableID) string { return fmt.Sprint("views/", id) }

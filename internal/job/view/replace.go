@@ -189,15 +189,22 @@ func (rf *Refills) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []st
 		effect := "is then computed again from all rows"
 		if rf.observer.outlives(v.def, v.checkpoint) {
 			if plan.ChangesRows {
-				return nil, invalid("table %q is read by %s, which would lose what it made of rows that have expired; drop the view first, "+
-					"or use 'tidemark table rebuild --where', which stops it", plan.Table.Name, rf.definitions.mention(ctx, v.name))
+				if err := rf.checkFollowsStatement(ctx, plan.Table, v); err != nil {
+					return nil, err
+				}
 			}
 			if err := rf.saveOutlives(ctx, v); err != nil {
 				return nil, err
 			}
-			effect = "then stops, since computing it again would lose what it made of rows that have expired"
-			if plan.MakesCopy() && keepsColumns(plan.Shape, columns) {
+			switch {
+			case plan.ChangesRows:
+				effect = "keeps what it has made of rows that have expired, and takes out the changed ones"
+			case plan.MakesCopy() && keepsColumns(plan.Shape, columns):
 				effect = "keeps what it has made of the rows so far, and goes on with the new ones"
+			case plan.Shape.Where != "":
+				effect = "then stops, since computing it again would lose what it made of rows that have expired. After a DELETE in SQL it would go on"
+			default:
+				effect = "then stops, since computing it again would lose what it made of rows that have expired"
 			}
 		}
 		notes = append(notes, fmt.Sprintf("The table is read by %s, which %s.", rf.definitions.mention(ctx, v.name), effect))

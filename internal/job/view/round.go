@@ -25,8 +25,15 @@ func (w *worker) round(ctx context.Context, s situation, next step, p *pace) err
 		return invalid("its source %q has lost rows that the view had not read; to go on without them, run: tidemark view resume %s --skip-lost", next.lost, name)
 	case next.restart != "" && s.last.Outlives && t.Lifecycle.Phase == tablecatalog.Ordinary:
 		return lossError(name, next.restart)
-	case next.restart != "" && (s.last.Outlives || !t.Keyed()):
+	case next.restart != "" && (s.last.Outlives || !t.Keyed() || s.needsSlices()):
 		return w.rebuild(ctx, s, next.restart, w.def.NullKeys)
+	case next.hasFailingRows:
+		return failingError(name, s.last.Failing)
+	case s.statement != nil && !t.Keyed():
+		return w.rebuild(ctx, s, "a statement has changed rows of its source", w.def.NullKeys)
+	}
+	if next.restart != "" && s.last.IsFilled && w.def.Planned.Kind != protocol.PlanFull {
+		w.o.Log.Info("a view is computed again from all rows", "view", name, "because", next.restart)
 	}
 	out := newWriter(w, s.view)
 	if next.hasChanges {
@@ -40,11 +47,15 @@ func (w *worker) round(ctx context.Context, s situation, next step, p *pace) err
 		case errors.Is(err, errPreempted):
 			p.hasMore = true
 			return nil
-		case tableservice.KindOf(err) == tableservice.Exhausted && !next.isFull(w.def) && w.sliceRows > minSliceRows:
+		case s.mayNeedFewerRows(next, err) && w.sliceRows > minSliceRows:
 			w.sliceRows /= 4
 			return err
 		case err != nil:
 			return withRemedy(err, name, s)
+		case result.LacksRemoved:
+			w.lacksRemoved = true
+			p.hasMore = true
+			return nil
 		case result.Inconvertible != "":
 			return lossError(name, result.Inconvertible)
 		case result.Outdated != "":
@@ -60,11 +71,18 @@ func (w *worker) round(ctx context.Context, s situation, next step, p *pace) err
 		case result.IsAhead:
 			return w.rebuild(ctx, s, "it has rows that its source no longer gives", false)
 		}
+		next.next.note(result)
+		if result.HasScanned {
+			if next.next.MayLackRows, err = w.observer.hasLostRowsSince(ctx, s.sources, next.next.Sources); err != nil {
+				return err
+			}
+		}
 	}
+	w.lacksRemoved = false
 	p.hasWorked = true
 	p.hasMore = next.isPartial
 	for _, source := range s.sources { // the old table of a rebuild may be gone before the next interval
-		p.hasMore = p.hasMore || source.table.Lifecycle.Phase == tablecatalog.Retired
+		p.hasMore = p.hasMore || source.isReplaced()
 	}
 	if !next.isPartial {
 		w.sliceRows = sliceRows
@@ -73,6 +91,16 @@ func (w *worker) round(ctx context.Context, s situation, next step, p *pace) err
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(commitGrace, cancel) })()
 	return withRemedy(w.finish(finishing, s, next, out), name, s)
+}
+
+// mayNeedFewerRows reports whether a round has failed in a way that smaller ones could avoid.
+func (s situation) mayNeedFewerRows(next step, err error) bool {
+	isExhausted := tableservice.KindOf(err) == tableservice.Exhausted
+	if !next.isFull(s.def) {
+		return isExhausted
+	}
+	isTooSlow := err != nil && strings.Contains(tableservice.Message(err), "sql-timeout")
+	return s.canBeFilledInSlices() && (isExhausted || isTooSlow)
 }
 
 // restAfter returns how long the view waits after a round that has computed for some time.
@@ -146,16 +174,26 @@ func (s situation) checkColumns(view string) error {
 // compute has a SQL worker send the rows of a round to out. took is as in [slots.run].
 func (w *worker) compute(ctx context.Context, s situation, next step, out *writer) (result outcome, took time.Duration, err error) {
 	t := task{Op: opRound, Program: w.def.Planned.Program, IsFull: next.isFull(w.def), Sources: map[string]input{}, Former: next.former}
+	t.IsPartial = next.former != nil && next.isPartial
 	if lineage := w.def.Planned.Lineage; lineage != nil {
 		t.TextTypes = lineage.TextTypes
 	}
 	for name, source := range s.sources {
 		from := new(next.from[name])
-		if t.IsFull || t.Former != nil {
+		if t.IsFull || t.Former != nil || next.difference != nil {
 			from = nil
 		}
 		in := inputOf(source.table, from, next.next.Sources[name], w.def.Planned.Columns[name])
 		in.Table = name // so the last rows of a table that was rebuilt get the types of the new one
+		if !t.IsFull {
+			in.Removed = removedRows(source.table, next.removed[name], w.def.Planned.Columns[name])
+		}
+		if next.difference != nil {
+			if in.Statement, err = w.readDifference(ctx, name, *next.difference); err != nil {
+				return result, 0, err
+			}
+		}
+		t.HasOutlived = s.last.Outlives && source.isReplaced()
 		t.Sources[name] = in
 	}
 	from := &s.last.View
@@ -230,6 +268,9 @@ func (w *worker) rebuild(ctx context.Context, s situation, reason string, nullKe
 	}
 	if inherits {
 		d.inheritFrom(w.def)
+	}
+	if inherits && s.statement != nil && !t.Keyed() {
+		d.AppliesStatement = s.statement.old
 	}
 	schema, err := w.sql.plan(w.o.AsCreator(ctx, w.def.Creator), name, d)
 	if tableservice.KindOf(err) == tableservice.Invalid {

@@ -66,11 +66,12 @@ func New(options Options) *Service {
 	s.Host.workers = s.Host.newRunner()
 	s.waits = &waits{o: o, definitions: s.definitions, observer: s.observer, host: s.Host}
 	s.Reads = &Reads{o: o, definitions: s.definitions, observer: s.observer, host: s.Host}
-	s.Dependents = &Dependents{o: o, definitions: s.definitions, observer: s.observer, waits: s.waits}
+	s.Dependents = &Dependents{o: o, definitions: s.definitions, observer: s.observer, waits: s.waits, positions: NewPositions(o.Meta)}
 	s.Relations = &Relations{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql, waits: s.waits, dependents: s.Dependents}
 	s.verifier = &Verifier{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql}
 	s.lifecycle = s.newLifecycle()
 	o.Rebuilds.AddFiller(rebuild.View, s.Refills)
+	o.Rebuilds.SetDifferenceReader(s.Refills.differenceNeeds)
 	hooks := o.Tables.Hooks
 	hooks.Feeders.Add(s.Reads.Feeds)
 	hooks.Views.Add(s.Dependents)

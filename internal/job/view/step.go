@@ -15,10 +15,18 @@ type step struct {
 	next checkpoint
 	// from has the positions after which the sources' changes are read.
 	from map[string]position
+	// removed has the offsets of each log whose rows leave the view.
+	removed map[string]position
+	// difference is set if the round takes the rows that a statement has changed, and no others.
+	difference *differenceRead
 	// isDue is false if nothing has changed, and hasChanges if only the checkpoint needs to.
 	isDue, hasChanges bool
 	// isPartial says that a source has more rows than the round takes.
 	isPartial bool
+	// hidesSlices says that the view after such a round must not be read.
+	hidesSlices bool
+	// hasFailingRows says that the source has rows which earlier rounds have passed over.
+	hasFailingRows bool
 	// restart, unless empty, says why the changes cannot bring the view up to date.
 	restart string
 	// lost, unless empty, names a source that has lost rows which the view has not read.
@@ -30,6 +38,7 @@ type step struct {
 // situation is what a step is chosen by.
 type situation struct {
 	def     *definition
+	program program
 	last    checkpoint
 	view    observed
 	sources map[string]observed
@@ -37,7 +46,11 @@ type situation struct {
 	unseen time.Duration
 	// hasExpired says that the view has rows which it should have dropped, because a node of release 0.10.0 has run it.
 	hasExpired bool
-	// sliceRows bounds the new rows of a log in one round.
+	// lacksRemoved says that a round could not take out the rows which a log has lost.
+	lacksRemoved bool
+	// statement is set if the view has read all rows of a table that a statement has replaced, and cannot be computed again.
+	statement *statement
+	// sliceRows bounds the new rows of a log in one round, and the removed ones.
 	sliceRows int64
 }
 
@@ -45,7 +58,7 @@ type situation struct {
 const maxChanges = 2 << 20
 
 func (s situation) step() step {
-	p := step{next: s.last, from: map[string]position{}}
+	p := step{next: s.last, from: map[string]position{}, removed: map[string]position{}}
 	p.next.Sources = moment{}
 	p.next.Repairs = s.def.Repairs
 	p.next.Skips = s.def.Skips
@@ -70,7 +83,9 @@ func (s situation) step() step {
 	if p.restart != "" {
 		p.isPartial = false
 		p.lost = ""
-		p.next.Outlives = false
+		p.difference = nil
+		p.hasFailingRows = false
+		p.next.forgetHistory()
 		for name, now := range s.sources {
 			p.next.Sources[name] = now.position
 		}
@@ -89,7 +104,7 @@ func (s situation) addUpstream(p *step) {
 	if p.isPartial && len(upstream) > 0 {
 		p.next.Upstream = nil
 	}
-	if p.isPartial && s.last.IsFilled && (len(upstream) > 0 || s.hasNewStatement()) {
+	if p.isPartial && s.last.IsFilled && (len(upstream) > 0 || p.hidesSlices || s.hasNewStatement()) {
 		p.next.LastWhole = new(s.last.published())
 	}
 }
@@ -110,7 +125,10 @@ func (s situation) addSource(p *step, name string, now observed) {
 	p.from[name] = was
 	p.next.Sources[name] = now.position
 	switch {
-	case !isKnown && s.def.accumulates(now.table):
+	case s.statement != nil:
+		s.takeStatement(p, name)
+		return
+	case !isKnown && s.takesSlices(now):
 		was = now.position
 		was.Buckets = map[bucket]span{}
 		for b, first := range now.Buckets {
@@ -137,52 +155,82 @@ func (s situation) addSource(p *step, name string, now observed) {
 			p.restart = fmt.Sprintf("its source %q was restored to an earlier state", name)
 		}
 	}
-	if s.def.accumulates(now.table) {
+	if s.takesSlices(now) {
 		s.takeSlice(p, name, was, now)
-		return
+	} else {
+		s.takeAll(p, name, was, now)
 	}
+	switch {
+	case s.keepsRemoved(now):
+		s.keepRemoved(p, name, was, now)
+	case !now.table.Keyed():
+		s.takeOutRemoved(p, name, was, now)
+	}
+}
+
+// takeAll chooses all changes of a source.
+func (s situation) takeAll(p *step, name string, was position, now observed) {
+	from := position{Table: now.Table, Buckets: map[bucket]span{}}
 	for b, after := range now.Buckets {
 		before := was.Buckets[b]
+		from.Buckets[b] = span{End: max(before.End, after.Start)}
 		p.hasChanges = p.hasChanges || after.End > before.End
-		lacksRows := !now.table.Keyed() && after.Start > before.Start
-		if lacksRows || after.Start > before.End {
+		if now.table.Keyed() && after.Start > before.End {
 			p.restart = fmt.Sprintf("its source %q was trimmed", name)
 		}
 	}
-	if now.since(was) > max(maxChanges, s.sliceRows) || (s.sliceRows < sliceRows && now.since(was) > s.sliceRows) {
+	p.from[name] = from
+	if s.areTooMany(now.since(was)) {
 		p.restart = fmt.Sprintf("its source %q has had many changes", name)
 	}
 }
 
+// areTooMany reports whether one round cannot hold a number of changes.
+func (s situation) areTooMany(changes int64) bool {
+	return changes > max(maxChanges, s.sliceRows) || (s.sliceRows < sliceRows && changes > s.sliceRows)
+}
+
 // dropBucket takes a partition that is gone as expired if it was empty or the table has a retention, unless a user has dropped its rows.
 func (s situation) dropBucket(p *step, name string, now observed, id meta.BucketID, before span) {
+	p.isDue = true
+	isEmpty := before.Start == before.End
+	if isEmpty && !now.table.Keyed() && !s.keepsRemoved(now) { // the view has none of its rows
+		return
+	}
 	retentionMs := now.table.Options.RetentionMs
-	mayHaveExpired := retentionMs > 0 || before.Start == before.End
-	if !s.def.accumulates(now.table) || !mayHaveExpired || s.def.wasDropped(id) {
+	mayHaveExpired := retentionMs > 0 || isEmpty
+	if !s.keepsRemoved(now) || !mayHaveExpired || s.def.wasDropped(id) {
 		p.restart = fmt.Sprintf("a partition of its source %q was dropped", name)
 		return
 	}
-	p.isDue = true
-	if before.End > 0 {
-		s.expire(p, name)
-	}
+	p.next.Outlives = p.next.Outlives || before.End > 0
 	if !s.last.IsHeld && retentionMs > 0 && s.unseen.Milliseconds() >= retentionMs { // it may have got rows since
 		s.lose(p, name)
 	}
 }
 
-// expire notes that a log has lost rows which the view has read.
-func (s situation) expire(p *step, name string) {
-	if s.def.DropsExpired {
-		p.restart = fmt.Sprintf("its source %q has lost old rows", name)
-		return
+// keepRemoved notes the rows that a log has lost, for a view that keeps what it has made of them.
+func (s situation) keepRemoved(p *step, name string, was position, now observed) {
+	for b, after := range now.Buckets {
+		before := was.Buckets[b]
+		if after.Start > before.Start {
+			p.isDue = true
+			p.next.Outlives = p.next.Outlives || before.End > before.Start
+		}
+		if after.Start > before.End {
+			s.lose(p, name)
+		}
 	}
-	p.next.Outlives = true
+	if s.last.Skips != s.def.Skips {
+		p.next.Failing = 0
+	}
+	p.hasFailingRows = p.next.Failing > 0 && !now.isReplaced()
+	p.isDue = p.isDue || p.hasFailingRows
 }
 
 // lose notes lost rows that the view should keep, unless a user has accepted that, or the view was never complete.
 func (s situation) lose(p *step, name string) {
-	if !s.def.DropsExpired && s.last.IsFilled && s.last.Skips == s.def.Skips {
+	if s.last.IsFilled && s.last.Skips == s.def.Skips {
 		p.lost = name
 	}
 }
@@ -195,15 +243,6 @@ func (s situation) takeSlice(p *step, name string, was position, now observed) {
 	left := s.sliceRows
 	for _, b := range now.sorted() {
 		before, after := was.Buckets[b], now.Buckets[b]
-		if after.Start > before.Start {
-			p.isDue = true
-			if before.End > before.Start {
-				s.expire(p, name)
-			}
-		}
-		if after.Start > before.End {
-			s.lose(p, name)
-		}
 		first := max(before.End, after.Start)
 		taken := max(min(after.End-first, left), 0)
 		left -= taken

@@ -11,6 +11,8 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/job/rebuild"
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
@@ -49,6 +51,10 @@ type task struct {
 	Sources map[string]input `json:"sources,omitempty"`
 	// Former is the view whose rows the round of an heir converts.
 	Former *input `json:"former,omitempty"`
+	// IsPartial says that further slices of Former follow.
+	IsPartial bool `json:"is_partial,omitempty"`
+	// HasOutlived says that the source has been replaced, and that the view cannot be computed from its rows.
+	HasOutlived bool `json:"has_outlived,omitempty"`
 	// TextTypes is [columnLineage.TextTypes], for opRound.
 	TextTypes map[string]map[string]string `json:"text_types,omitempty"`
 
@@ -63,9 +69,13 @@ type input struct {
 	At    []protocol.BucketOffset `json:"at"`
 	// Changes has a ticket for each bucket that has some.
 	Changes []flightrpc.Scan `json:"changes"`
+	// Removed has tickets for the rows that a log has lost.
+	Removed []flightrpc.Scan `json:"removed,omitempty"`
+	// Statement has further new and removed rows.
+	Statement []rebuild.DifferencePart `json:"statement,omitempty"`
 }
 
-// outcome says why a round has no rows.
+// outcome says why a round has no rows, or what its checkpoint must note.
 type outcome struct {
 	// NullKey names a column of the key that is null in a row of the result.
 	NullKey string `json:"null_key"`
@@ -75,6 +85,14 @@ type outcome struct {
 	Outdated string `json:"outdated"`
 	// Inconvertible says why an heir cannot take the rows of the former view.
 	Inconvertible string `json:"inconvertible"`
+	// LacksRemoved says that the removed rows can no longer be read, or that the view does not have them.
+	LacksRemoved bool `json:"lacks_removed"`
+
+	// HasScanned says that the round has read a source's current rows for a view from which later rounds subtract.
+	HasScanned bool `json:"has_scanned"`
+	// Failing is added to [checkpoint.Failing], and Unadjusted to [checkpoint.Unadjusted].
+	Failing    int64    `json:"failing"`
+	Unadjusted []string `json:"unadjusted"`
 }
 
 // inputOf returns a table at a position, and unless from is nil its changes since then.
@@ -86,14 +104,30 @@ func inputOf(t *tablecatalog.Table, from *position, to position, columns []strin
 	for _, b := range to.sorted() {
 		first, end := from.Buckets[b].End, to.Buckets[b].End
 		if first < end {
-			in.Changes = append(in.Changes, flightrpc.Scan{
-				Op: flightrpc.OpScan, Bucket: tableservice.WireBucket(to.id(b)), SchemaID: new(t.Newest().ID),
-				Offset: &first, To: &end, Columns: columns, Changes: t.Keyed(),
-				MaxBytes: -1, Forward: true, Merge: true, Pinned: true, SkipRetractions: true,
-			})
+			in.Changes = append(in.Changes, ticketFor(t, to.id(b), span{Start: first, End: end}, columns))
 		}
 	}
 	return in
+}
+
+// removedRows returns tickets for the rows at some offsets that a log has lost.
+func removedRows(t *tablecatalog.Table, removed position, columns []string) (tickets []flightrpc.Scan) {
+	for _, b := range removed.sorted() {
+		if offsets := removed.Buckets[b]; offsets.Start < offsets.End {
+			ticket := ticketFor(t, removed.id(b), offsets, columns)
+			ticket.Removed = true
+			tickets = append(tickets, ticket)
+		}
+	}
+	return tickets
+}
+
+func ticketFor(t *tablecatalog.Table, id meta.BucketID, offsets span, columns []string) flightrpc.Scan {
+	return flightrpc.Scan{
+		Op: flightrpc.OpScan, Bucket: tableservice.WireBucket(id), SchemaID: new(t.Newest().ID),
+		Offset: &offsets.Start, To: &offsets.End, Columns: columns, Changes: t.Keyed(),
+		MaxBytes: -1, Forward: true, Merge: true, Pinned: true, SkipRetractions: true,
+	}
 }
 
 // output receives the rows of a task.

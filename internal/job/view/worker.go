@@ -36,8 +36,9 @@ type worker struct {
 	refills     *Refills
 	attempts    *atomic.Int64 // the host's
 
-	def *definition
-	job *supervisor.Job
+	def     *definition
+	program program
+	job     *supervisor.Job
 	// wake makes the worker look for changes before its interval or backoff has passed.
 	wake chan struct{}
 	// lastAttempt is the number, among attempts, of the last one that has ended.
@@ -49,6 +50,8 @@ type worker struct {
 	claimed uint64
 	// completeAt is when the view was last seen to have all rows.
 	completeAt time.Time
+	// lacksRemoved is [situation.lacksRemoved].
+	lacksRemoved bool
 	// isReplaced is set once the view cannot go on, and another is being built beside it.
 	isReplaced bool
 	// attemptNumber numbers the present attempt, and requestedIn is the number of the attempt which stored the view's request.
@@ -248,7 +251,7 @@ func (w *worker) serve(ctx context.Context, s situation, next step, r *request, 
 func (w *worker) name(s situation) string { return s.view.table.RightsNames()[0] }
 
 func (w *worker) look(ctx context.Context) (s situation, isReady bool, err error) {
-	s = situation{def: w.def, sliceRows: w.sliceRows}
+	s = situation{def: w.def, program: w.program, sliceRows: w.sliceRows, lacksRemoved: w.lacksRemoved}
 	t, err := w.o.Catalog.ByID(w.def.table)
 	if err != nil {
 		return s, false, err

@@ -45,7 +45,16 @@ func (w *workerService) DoGet(ticket *flight.Ticket, stream flight.FlightService
 	if sqlhandler.IsCommand(ticket.Ticket) {
 		return errNotForWorkers
 	}
-	return w.service.DoGet(ticket, stream)
+	return w.service.DoGet(ticket, workerStream{stream})
+}
+
+// workerStream tells the table service that a SQL worker reads.
+type workerStream struct {
+	flight.FlightService_DoGetServer
+}
+
+func (s workerStream) Context() context.Context {
+	return tableservice.AsSQLWorker(s.FlightService_DoGetServer.Context())
 }
 
 // DoExchange has the lookups of views' rounds. None of its calls writes.

@@ -26,8 +26,8 @@ SHOPS = pa.schema({"shop": pa.int64(), "region": pa.string()})
 START = dt.datetime(2026, 1, 31, 23, 57)
 
 
-def generate_query(r: random.Random, kind: str) -> str:
-    table = r.choice(["orders", "events"])
+def generate_query(r: random.Random, kind: str, table: str = "") -> str:
+    table = table or r.choice(["orders", "events"])
     where = r.choice(["", "where n > 2", "where g is distinct from 'a'", "where n % 2 = 0 or shop is null"])
     buckets = ["date_trunc('minute', ts) as m", "time_bucket(interval 2 minutes, ts) as m", "ts::date as m"]
     groups = ", ".join(r.sample(["g", "shop", "n // 3 as third", r.choice(buckets)], r.randint(1, 2)))
@@ -53,7 +53,7 @@ def generate_query(r: random.Random, kind: str) -> str:
 
 
 class Model:
-    def __init__(self, db: tidemark.Database, r: random.Random) -> None:
+    def __init__(self, db: tidemark.Database, r: random.Random, log_options: dict[str, Any] | None = None) -> None:
         self.db = db
         self.r = r
         self.orders: dict[int, dict[str, Any]] = {}
@@ -61,7 +61,7 @@ class Model:
         self.events: list[dict[str, Any]] = []
         self.views: dict[str, str] = {}
         db.create_table("orders", FACTS, primary_key="id", buckets=3)
-        db.create_table("events", FACTS, buckets=3)
+        db.create_table("events", FACTS, **(log_options or {"buckets": 3}))
         db.create_table("shops", SHOPS, primary_key="shop", buckets=2)
 
     def maybe(self, value: Any) -> Any:
@@ -92,8 +92,8 @@ class Model:
             self.shops[shop] = {"shop": shop, "region": self.maybe(r.choice("NSW"))}
             self.db.write("shops", pa.Table.from_pylist([self.shops[shop]], SHOPS))
 
-    def create(self, kind: str) -> None:
-        name, query = f"v_{kind}", generate_query(self.r, kind)
+    def create(self, kind: str, table: str = "") -> None:
+        name, query = f"v_{kind}", generate_query(self.r, kind, table)
         self.views[name] = query
         plan = self.db.views.create(name, query, wait=False, buckets=None if kind == "flat" else 3).plan
         print(f"{plan.kind}: {query}", file=sys.stderr)
@@ -284,4 +284,5 @@ def main() -> None:
             diamond.check()
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -186,6 +186,8 @@ type Scan struct {
 	MarkSource bool `json:"mark_source,omitempty"`
 	// WithDropped lets a node read the columns of a rebuild's old table that were dropped since. It needs metadata level 11.
 	WithDropped bool `json:"with_dropped,omitempty"`
+	// Removed lets a SQL worker or a node read the rows that have left a log, while they are stored for its views. It needs metadata level 12.
+	Removed bool `json:"removed,omitempty"`
 	// SkipRetractions leaves out the deletes that a rebuild has logged for keys without a row, so that every change is one of the rows.
 	SkipRetractions bool `json:"skip_retractions,omitempty"`
 }

@@ -70,8 +70,10 @@ type Options struct {
 	Policy  laketable.Policy
 	// Hold returns what retention by age has to keep of a log table's bucket. It may be nil.
 	Hold func(meta.BucketID) kafkalog.Hold
-	Now  func() time.Time
-	Log  *slog.Logger
+	// ViewHold returns what views need of the rows that leave such a bucket. It may be nil.
+	ViewHold func(meta.BucketID) tablethost.ViewHold
+	Now      func() time.Time
+	Log      *slog.Logger
 }
 
 // Leaders reaches the leaders of buckets, this node included.

@@ -108,6 +108,8 @@ func (o *owner) await(ctx context.Context, c *copyResult) error {
 type copyResult struct {
 	done chan struct{}
 	err  error // set before done is closed
+	// isAsked says that loads have caused the round.
+	isAsked bool
 }
 
 // loadQueue paces the rounds that loads cause. The zero value is ready.
@@ -136,7 +138,7 @@ func (q *loadQueue) join(wake func()) *copyResult {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.next == nil {
-		q.next = &copyResult{done: make(chan struct{})}
+		q.next = &copyResult{done: make(chan struct{}), isAsked: true}
 		q.timer = time.AfterFunc(time.Until(q.began.Add(loadInterval)), wake)
 	}
 	return q.next

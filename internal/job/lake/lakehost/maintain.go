@@ -110,10 +110,27 @@ func (r *round) maintainBucket(
 		return change, err
 	}
 	err = supervisor.Guard(r.host.o.Log, func() (err error) {
-		change, err = m.Bucket(ctx, b, extent.Start, effort)
+		change, err = m.Bucket(ctx, b, r.firstStored(id, extent), effort)
 		return err
 	})
 	return change, adviseRepair(err)
+}
+
+// firstStored returns the offset up to which a bucket is trimmed. Removed rows that only the lake has stay for the views that need
+// them, unless an engine waits to load the table, which must not find them.
+func (r *round) firstStored(id meta.BucketID, extent tablethost.Extent) int64 {
+	stored := extent.StoredFrom(r.host.viewHold(id), r.host.o.Now())
+	if running := r.owner.loads.underWay(); stored >= extent.Evicted || (running != nil && running.isAsked) {
+		return extent.Start
+	}
+	return stored
+}
+
+func (h *Host) viewHold(id meta.BucketID) tablethost.ViewHold {
+	if h.o.ViewHold == nil {
+		return tablethost.ViewHold{}
+	}
+	return h.o.ViewHold(id)
 }
 
 // evicted returns the extents of the buckets that have rows only in the lake, and the errors of those that may have.
@@ -166,7 +183,7 @@ func (r *round) expire(ctx context.Context, definition laketable.Definition, id 
 		start = max(start, r.lake.OffsetForBytes(bucketOf(id), options.RetentionBytes))
 	}
 	start = notPastLost(r.lake, bucketOf(id), start)
-	return errors.Join(err, tablethost.RaiseExtent(ctx, r.host.o.Meta, id, tablethost.Extent{Start: min(start, extent.Evicted)}))
+	return errors.Join(err, tablethost.RemoveRows(ctx, r.host.o.Meta, id, min(start, extent.Evicted), r.host.viewHold(id), r.host.o.Now()))
 }
 
 // unlessHeld lowers the offset up to which retention by age would expire a bucket.

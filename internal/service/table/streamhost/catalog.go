@@ -265,3 +265,6 @@ func (c engineCatalog) ExpirePrepared(ctx context.Context) (int, error) {
 	}
 	return c.Catalog.ExpirePrepared(ctx)
 }
+
+// SaveTrim is [storecatalog.Keeper.SaveTrim], for a trim that has changed no stream yet.
+func (s *Host) SaveTrim(ctx context.Context) error { return s.catalog.SaveTrim(ctx) }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/logstats"
@@ -197,6 +198,8 @@ func (s statisticsLogs) Table(id meta.TableID) (*tablecatalog.Table, error) {
 type unionSource struct {
 	log     *bucketSource
 	history History // nil before its first use
+	// hasRemoved includes the rows that are stored only for views.
+	hasRemoved bool
 }
 
 // withHistory returns the source of all rows of a bucket.
@@ -219,7 +222,36 @@ func (s *Buckets) withExtent(id meta.BucketID, state protocol.BucketState) proto
 }
 
 func (u *unionSource) State() protocol.BucketState {
-	return u.log.buckets.withExtent(u.log.id, u.log.state)
+	state := u.log.buckets.withExtent(u.log.id, u.log.state)
+	if u.hasRemoved {
+		extent, _ := tablethost.ExtentOf(u.log.buckets.meta.View(), u.log.id) // a read reports the error
+		state.LogStart = min(state.LogStart, u.startOf(extent))
+	}
+	return state
+}
+
+// startOf returns an offset below which the source has no rows. Some of the removed ones above it may be deleted too.
+func (u *unionSource) startOf(extent tablethost.Extent) int64 {
+	if u.hasRemoved {
+		return extent.KeptFrom()
+	}
+	return extent.Start
+}
+
+// sqlWorkerKey is the key of the value that [AsSQLWorker] sets.
+type sqlWorkerKey struct{}
+
+// AsSQLWorker marks the calls of one of this node's SQL workers, which may use [flightrpc.Scan.Removed].
+func AsSQLWorker(ctx context.Context) context.Context {
+	return context.WithValue(ctx, sqlWorkerKey{}, true)
+}
+
+// checkRemoved refuses clients the rows that have expired or were trimmed.
+func checkRemoved(ctx context.Context, ticket flightrpc.Scan) error {
+	if !ticket.Removed || ctx.Value(sqlWorkerKey{}) != nil {
+		return nil
+	}
+	return onCluster(ctx, "")
 }
 
 func (u *unionSource) lake() History {
@@ -252,7 +284,7 @@ func (u *unionSource) Read(ctx context.Context, r ReadRequest) (ReadResult, erro
 		switch {
 		case err != nil:
 			return ReadResult{}, err
-		case r.From < extent.Start:
+		case r.From < u.startOf(extent):
 			return ReadResult{}, logtablet.OutOfRange(r.From, extent.Start, u.log.state.HighWatermark)
 		case r.From < min(extent.Evicted, u.log.state.LogStart):
 			return u.lake().Read(ctx, r)

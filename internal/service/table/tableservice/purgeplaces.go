@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
@@ -26,8 +27,8 @@ type place struct {
 // The seeded test of erasure finds a place that is missing.
 func places() []place {
 	return []place{
+		{"the table's views to catch up and be purged", (*purge).purgeViews}, // while they can still read the changelog and the old tables
 		{"the drop of the old tables that rebuilds have kept, and of the rows that statements have staged", (*purge).dropOldTables},
-		{"the table's views to catch up and be purged", (*purge).purgeViews}, // while they can still read the changelog
 		{"the buckets' leaders", (*purge).findChangelogEnds},
 		{"the lake to finish its round and rewrite its files", (*purge).purgeLake}, // which must have what the logs then lose
 		{"the buckets to rewrite their objects", (*purge).purgeBuckets},            // logs, changelogs and snapshots
@@ -82,7 +83,11 @@ func (p *purge) dropOldTables(ctx context.Context) error {
 // may stay for the next statement. One that has stopped has the only copy of some rows, and keeps a retry from doubling the others.
 func (p *purge) dropOwned(ctx context.Context, t *tablecatalog.Table) error {
 	l, isLoad := tablecatalog.FindLoad(p.purges.meta.View(), t.Name)
+	isNeeded := slices.ContainsFunc(p.purges.hooks.Views.All(), func(views Views) bool { return views.NeedsReplaced(t.ID) })
 	switch {
+	case isNeeded:
+		p.leave(fmt.Sprintf("the old table %q stays for a view that has yet to read it; let that view catch up or delete it, and purge again", t.Name))
+		return nil
 	case !isLoad:
 		return p.purges.catalog.Drop(ctx, t)
 	case !l.IsCommitted():
@@ -96,8 +101,9 @@ func (p *purge) dropOwned(ctx context.Context, t *tablecatalog.Table) error {
 
 func (p *purge) purgeViews(ctx context.Context) error {
 	for _, views := range p.purges.hooks.Views.All() {
-		left, err := views.Purge(ctx, p.table)
-		p.add("", protocol.Purge{Left: left})
+		result, err := views.Purge(ctx, p.table)
+		p.add("", result)
+		p.result.Notes = append(p.result.Notes, result.Notes...)
 		if err != nil {
 			return err
 		}

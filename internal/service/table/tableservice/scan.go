@@ -80,6 +80,9 @@ func (s *Scans) Scan(ctx context.Context, ticket flightrpc.Scan, out Output) (er
 	if err != nil {
 		return err
 	}
+	if err := checkRemoved(ctx, ticket); err != nil {
+		return err
+	}
 	if table != nil && ticket.Op == flightrpc.OpScan {
 		defer s.noteScan(table.ID)()
 	}
@@ -99,6 +102,9 @@ func (s *Scans) Scan(ctx context.Context, ticket flightrpc.Scan, out Output) (er
 	open := func(peer Peer) (err error) {
 		if peer == nil {
 			sc.log, err = s.buckets.openSource(ctx, ticket.Bucket)
+			if union, isLog := sc.log.(*unionSource); isLog {
+				union.hasRemoved = ticket.Removed
+			}
 		} else {
 			upstream, err = peer.Scan(ctx, ticket)
 		}

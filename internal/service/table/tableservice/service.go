@@ -72,8 +72,10 @@ type Views interface {
 	Readers(name string) ([]string, error)
 	// Query returns that of the view with an id, or "" if the table is no view.
 	Query(meta.TableID) string
-	// Purge brings the views that read a table up to date, and purges them. It returns a sentence for each that may keep deleted rows.
-	Purge(context.Context, *tablecatalog.Table) (left []string, err error)
+	// Purge brings the views that read a table up to date, and purges them. It returns Left and Notes.
+	Purge(context.Context, *tablecatalog.Table) (protocol.Purge, error)
+	// NeedsReplaced reports whether a view would lose its totals of expired rows without a table that a rebuild has replaced.
+	NeedsReplaced(meta.TableID) bool
 	// Repaired says that the rows of a table may have changed without a trace in its changelog.
 	Repaired(context.Context, *tablecatalog.Table) error
 }

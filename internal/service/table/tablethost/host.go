@@ -54,6 +54,10 @@ type Options struct {
 	Hold func(meta.BucketID) kafkalog.Hold
 	// MayExpire reports whether rows of primary-key tables may be deleted for their age. Nil is always.
 	MayExpire func() bool
+	// ViewHold returns what views need of the rows that leave a log. It may be nil.
+	ViewHold func(meta.BucketID) ViewHold
+	// SaveTrim returns once a recovery from the object store would keep the extents so far. It may be nil.
+	SaveTrim func(context.Context) error
 	// ViewRetention returns the retention of a view's changelog, for a primary-key table that has none of its own. It may be nil.
 	ViewRetention func(meta.TableID) logtablet.Retention
 	// RenewCatalog makes the object store's catalog forget what the metadata no longer has. It may be nil.

@@ -19,13 +19,15 @@ type Lake interface {
 
 const extentVersion = 1
 
-// Extent says where the rows of a log table's bucket begin, once that can be below the start of its log. It is stored before
+// Extent says where the rows of a log table's bucket begin, once that can differ from the start of its log. It is stored before
 // the log is trimmed, so a crash in between leaves only a trim to be repeated.
 type Extent struct {
 	// Start is the first retained offset.
 	Start int64 `json:"start"`
 	// Evicted is the offset below which the log may lack rows that the lake has.
 	Evicted int64 `json:"evicted"`
+	// Kept describes the rows below Start that are stored for views. It is written from [meta.LevelRelease0120] on.
+	Kept KeptRows `json:"kept,omitzero"`
 }
 
 type storedExtent struct {
@@ -58,14 +60,26 @@ func loadExtent(view *meta.State, id meta.BucketID) (Extent, uint64, error) {
 	if stored.Version > extentVersion {
 		return Extent{}, 0, fmt.Errorf("extent of bucket %s has version %d, this build reads %d", id, stored.Version, extentVersion)
 	}
+	if !stored.NeedsLake() { // a bucket whose stream was moved follows the trims of another
+		stored.Start = max(stored.Start, view.LogStart(id))
+	}
 	return stored.Extent, kv.Version, nil
 }
 
-// RaiseExtent durably raises each field of a bucket's extent to at least that of to. Any node may call it.
+// RaiseExtent durably raises Start and Evicted of a bucket's extent to at least those of to. Any node may call it.
 func RaiseExtent(ctx context.Context, log *meta.Log, id meta.BucketID, to Extent) error {
+	return changeExtent(ctx, log, id, func(e Extent) Extent {
+		e.Start = max(e.Start, to.Start)
+		e.Evicted = max(e.Evicted, to.Evicted)
+		return e
+	})
+}
+
+// changeExtent calls raise again if another node has changed the extent meanwhile.
+func changeExtent(ctx context.Context, log *meta.Log, id meta.BucketID, raise func(Extent) Extent) error {
 	for {
 		e, version, err := loadExtent(log.View(), id)
-		raised := Extent{Start: max(e.Start, to.Start), Evicted: max(e.Evicted, to.Evicted)}
+		raised := raise(e)
 		if err != nil || raised == e {
 			return err
 		}
@@ -75,17 +89,6 @@ func RaiseExtent(ctx context.Context, log *meta.Log, id meta.BucketID, to Extent
 			return err
 		}
 	}
-}
-
-// trimLog deletes the rows of a log table below an offset, also those that are only in the lake.
-func (rt *retainer) trimLog(ctx context.Context, id meta.BucketID, log *logtablet.Tablet, offset int64) error {
-	_, hasExtent := rt.o.Meta.View().Get(extentKey(id))
-	if offset <= log.HighWatermark() && (hasExtent || rt.retention(id.Table).CopyAge > 0) {
-		if err := RaiseExtent(ctx, rt.o.Meta, id, Extent{Start: offset}); err != nil {
-			return err
-		}
-	}
-	return log.Trim(ctx, offset)
 }
 
 // mayEvict reports whether rows may leave a bucket's log for the lake.
@@ -174,7 +177,7 @@ func (rt *retainer) waitsForLake(ctx context.Context, id meta.BucketID, s logtab
 
 // hasCopiedRows reports whether a closed bucket's log has rows that evictCopied would trim, or that its extent has left behind.
 func (rt *retainer) hasCopiedRows(ctx context.Context, id meta.BucketID, s logtablet.Summary, r logtablet.Retention) bool {
-	if e, err := ExtentOf(rt.o.Meta.View(), id); err == nil && e.Start > s.LogStart {
+	if e, err := ExtentOf(rt.o.Meta.View(), id); err == nil && e.Start > s.LogStart && rt.storedFrom(id, e) > s.LogStart {
 		return true
 	}
 	if now := rt.o.Now(); !rt.mayEvict(id, r) || s.OldestMs(now) >= now.Add(-r.CopyAge).UnixMilli() {

@@ -66,6 +66,9 @@ func (rn *runner) maintain(ctx context.Context, s *slot, b *Bucket) error {
 		if failures > 0 || !rn.slots.isUrgent(s) {
 			wait(pauses.Delay(failures), nil, nil) // every append pokes
 		}
+		if rn.retainer.firstRetained(s.id, b.Log) > b.Log.LogStart() {
+			untilNext = min(untilNext, removedPoll)
+		}
 		if !hurried {
 			wait(min(u.retention.Interval(), rn.o.purgeInterval(), untilNext), s.wake, compacted)
 		}
@@ -107,22 +110,17 @@ func (rn *runner) maintainOnce(ctx context.Context, id meta.BucketID, b *Bucket,
 		return err
 	}
 	r := rn.retainer.retention(id.Table)
-	if r == u.retention && !r.IsExceededBy(b.Log.Size()) && time.Since(u.retained) < u.retention.Interval() {
+	start := rn.retainer.firstRetained(id, b.Log)
+	size := b.Log.Size() - b.Log.SizeBelow(start)
+	isDue := r != u.retention || r.IsExceededBy(size) || time.Since(u.retained) >= u.retention.Interval()
+	if !isDue && start == b.Log.LogStart() {
 		return err
 	}
-	u.retention, u.retained = r, time.Now()
-	offset, trimErr := rn.retainer.retentionOffset(ctx, id, b.Log, r)
-	if trimErr == nil && b.KV != nil && offset > b.Log.LogStart() {
-		offset, trimErr = rn.retainer.heldForLake(ctx, id, b.Log, offset)
+	var trimErr error
+	if isDue {
+		u.retention, u.retained = r, time.Now()
+		trimErr = errors.Join(rn.retainer.expire(ctx, id, b, r), rn.retainer.evictCopied(ctx, id, b.Log, r))
 	}
-	extent, extentErr := ExtentOf(rn.o.Meta.View(), id)
-	offset = max(offset, extent.Start) // a trim may have been interrupted
-	if offset > b.Log.LogStart() {
-		offset, trimErr = b.Log.SnapshotPast(ctx, offset)
-	}
-	if trimErr == nil && offset > b.Log.LogStart() {
-		trimErr = b.Trim(ctx, offset)
-	}
-	trimErr = errors.Join(trimErr, extentErr, rn.retainer.evictCopied(ctx, id, b.Log, r))
+	trimErr = errors.Join(trimErr, rn.retainer.deleteRemoved(ctx, id, b.Log))
 	return errors.Join(err, rn.track(ctx, id, applyRetention, trimErr))
 }

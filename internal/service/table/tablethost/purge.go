@@ -117,8 +117,8 @@ func (h *Host) purgeFirstBatch(ctx context.Context, id meta.BucketID, b *Bucket)
 	if err != nil {
 		return nil, err
 	}
-	if extent.Start > b.Log.LogStart() { // a trim was interrupted
-		if err := b.Trim(ctx, extent.Start); err != nil {
+	if extent.Start > b.Log.LogStart() { // a trim was interrupted, or waits for a view that has not caught up
+		if err := b.Log.Trim(ctx, extent.Start); err != nil {
 			return nil, err
 		}
 	}

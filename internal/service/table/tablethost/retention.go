@@ -53,3 +53,19 @@ func (rt *retainer) retentionOffset(ctx context.Context, id meta.BucketID, log *
 	bySize, err := log.RetentionOffset(ctx, logtablet.Retention{Bytes: max(hold.SizeLimit(r.Bytes), 0)})
 	return max(bySize, min(offset, log.HeldFrom(hold.From, hold.Bytes))), err
 }
+
+// expire removes the rows of an open bucket that a retention no longer keeps.
+func (rt *retainer) expire(ctx context.Context, id meta.BucketID, b *Bucket, r logtablet.Retention) error {
+	start := rt.firstRetained(id, b.Log)
+	offset, err := rt.retentionOffset(ctx, id, b.Log, r)
+	if err == nil && b.KV != nil && offset > start {
+		offset, err = rt.heldForLake(ctx, id, b.Log, offset)
+	}
+	if err == nil && offset > start {
+		offset, err = b.Log.SnapshotPast(ctx, offset)
+	}
+	if err != nil || offset <= start {
+		return err
+	}
+	return b.Trim(ctx, offset)
+}

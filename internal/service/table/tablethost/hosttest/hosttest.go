@@ -42,6 +42,8 @@ type Node struct {
 	KVDir string
 	// Hold does too.
 	Hold func(meta.BucketID) kafkalog.Hold
+	// ViewHold does too.
+	ViewHold func(meta.BucketID) tablethost.ViewHold
 	// MemoryLimit, in bytes, does too.
 	MemoryLimit int64
 	// IsExpiryPaused keeps the rows of primary-key tables from expiring.
@@ -101,7 +103,7 @@ func (n *Node) Epoch() int64 { return n.member.Epoch() }
 
 func (n *Node) startHost() {
 	host := tablethost.New(tablethost.Options{
-		NodeID: NodeID, NodeEpoch: n.member.Epoch, Meta: n.Meta, Catalog: n.Catalog, Streams: n.streams, Standalone: true, Hold: n.Hold,
+		NodeID: NodeID, NodeEpoch: n.member.Epoch, Meta: n.Meta, Catalog: n.Catalog, Streams: n.streams, Standalone: true, Hold: n.Hold, ViewHold: n.ViewHold,
 		MayExpire: func() bool { return !n.IsExpiryPaused.Load() },
 		Lake:      n.Lake, KVDir: n.KVDir, Memory: memplan.New(n.MemoryLimit), Now: n.Now, Log: slog.New(slog.NewTextHandler(n.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})

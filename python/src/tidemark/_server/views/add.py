@@ -10,7 +10,7 @@ from .check import function_of, is_aggregate, is_unnest
 from .shape import Relation, Select, Shape, UnsupportedError, query_of, reference_to, rewritten, sql_of, sql_of_query
 from .sql import PARTS, Session, unused_name
 
-# These cannot take a row back, so they suit only a log.
+# These cannot take a row back without reading the others, so they suit only a log.
 _ONLY_GROWING = ("min", "max", "bool_and", "bool_or")
 _ALL_ROWS = "count(*)"
 
@@ -34,8 +34,11 @@ class _Total:
     column: str = ""  # of the view
 
 
-def plan_totals(session: Session, shape: Shape, result: Relation, names: list[str]) -> Totals:
-    """names are the result's column names. Raises UnsupportedError unless the query consists of such totals."""
+def plan_totals(session: Session, shape: Shape, result: Relation, names: list[str], is_counted: bool) -> Totals:
+    """names are the result's column names. Raises UnsupportedError unless the query consists of such totals.
+
+    is_counted adds the counts that tell when a group of a log has no row left, and a sum no value.
+    """
     select = result.select
     main = shape.reads[0]
     if select is None or select.groups is None:
@@ -49,7 +52,7 @@ def plan_totals(session: Session, shape: Shape, result: Relation, names: list[st
     planner = _Planner(
         select, [at for at in dict.fromkeys(found) if at is not None], bool(shape.tables[main.table].key)
     )
-    return planner.plan(session, names)
+    return planner.plan(session, names, is_counted)
 
 
 class _Planner:
@@ -90,10 +93,18 @@ class _Planner:
         self._averages[name] = (call, total, count)
         return reference_to(name)
 
-    def plan(self, session: Session, names: list[str]) -> Totals:
+    def _add_counts(self) -> None:
+        """They follow the query's own totals, so a plan that needs none is the same with and without them."""
+        calls = [text.removeprefix("sum") for text, total in self._totals.items() if total.function == "sum"]
+        for call in ["(*)", *calls] if self._groups else calls:
+            self._total("count", call)
+
+    def plan(self, session: Session, names: list[str], adds_counts: bool) -> Totals:
         items = [rewritten(item, self._from_totals) for item in self._select.items]
         is_counted = self._can_shrink and bool(self._groups)
         rows = self._total("count", "(*)") if is_counted or not self._totals else None
+        if adds_counts:
+            self._add_counts()
         groups = list(map(quote_name, self._groups.values()))
         totals = list(self._totals.values())
         added = self._grouped([f"{text} AS {quote_name(total.name)}" for text, total in self._totals.items()])

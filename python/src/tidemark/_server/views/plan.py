@@ -126,6 +126,7 @@ class Planner:
         """names are the full ones of all tables."""
         self._session = session
         self._names = names
+        self._is_counted = False
         statements = split(text)
         if not statements:
             raise InvalidError("a view has one query")
@@ -207,9 +208,16 @@ class Planner:
             raise InvalidError(f"{wanted[0]} could be {' or '.join(exact)}")
         return exact[0]
 
-    def plan(self, primary_key: list[str], null_keys: bool, drops_expired: bool = False) -> tuple[Document, pa.Schema]:
-        """Returns the server's document of the plan, and the columns of the view."""
+    def plan(
+        self, primary_key: list[str], null_keys: bool, drops_expired: bool = False, is_counted: bool | None = None
+    ) -> tuple[Document, pa.Schema]:
+        """Returns the server's document of the plan, and the columns of the view.
+
+        is_counted is that of `plan_totals`. By default it holds if rows expire, or the view could not be computed again after that.
+        """
         program = self._program
+        expires = any(table.expires for table in self._tables.values())
+        self._is_counted = (expires or not drops_expired) if is_counted is None else is_counted
         shape = Shape(self._tables, self._name_of)
         result = self._analyse(shape)
         if not primary_key and (groups := self._groups_behind_star(result)) is not None:
@@ -226,7 +234,7 @@ class Planner:
         if program.kind == APPEND and drops_expired and self._tables[program.main].expires:  # a log cannot lose just those rows
             program.kind, program.only_adds = RECOMPUTE, True
             reason = f"new rows of {program.main} only add to its rows, and those that expire must leave it"
-        if program.kind == ADD and any(table.expires for table in self._tables.values()):  # so no null will change its keys later
+        if program.kind == ADD and expires:  # so no null will change its keys later
             null_keys = True
         lineage = self._lineage()  # before the stream, which keeps the cursor busy
         rows = program.totals.merge if program.totals else program.query
@@ -316,6 +324,8 @@ class Planner:
                 no_totals = f"{error}, and " if str(error) else ""
         if program.totals and not joins:
             program.kind = ADD
+            with suppress(UnsupportedError):  # it narrows the search for the rows of a group whose maximum has expired
+                program.scope = [self._scope(column) for column in _scope_columns(shape, result, [])] if is_log else []
             return "its totals can be adjusted by the changed rows"
         program.only_adds = bool(joins) and (is_row_by_row or program.totals is not None)
         try:
@@ -356,7 +366,7 @@ class Planner:
     def _totals(self, shape: Shape, result: Relation) -> Totals:
         program = self._program
         try:
-            totals = plan_totals(self._session, shape, result, program.names)
+            totals = plan_totals(self._session, shape, result, program.names, self._is_counted)
             self._session.cursor.execute(f"CREATE OR REPLACE TEMP VIEW {PARTS} AS {totals.added}")
             types = self._session.types(totals.merge)
         except sys.modules["duckdb"].BinderException:
@@ -420,8 +430,10 @@ class Planner:
         for name, table in self._tables.items():
             if table.expires and not drops_expired and self._program.kind in (ADD, APPEND):
                 self._notes.append(f"The view keeps what it has made of the rows of {name} after they expire.")
-            elif table.expires:
+            elif table.expires and self._program.kind == FULL:
                 self._notes.append(f"When rows of {name} expire, the view is computed again without them.")
+            elif table.expires:
+                self._notes.append(f"When rows of {name} expire, they are taken out of the view.")
 
 
 def review(session: Session, program: Program, tables: Mapping[str, Table]) -> Document:
@@ -443,7 +455,7 @@ def with_current_averages(session: Session, program: Program, tables: Mapping[st
         with session.cursor.cursor() as cursor:
             own = Session(cursor)
             own.configure(program.settings)
-            plan, _ = Planner(own, program.query, list(tables), tables.__getitem__).plan([], False)
+            plan, _ = Planner(own, program.query, list(tables), tables.__getitem__).plan([], False, is_counted=False)
         current = Program.of(plan["program"]).totals
         _merges[known] = current.merge if current and current.stored == totals.stored else totals.merge
     return replace(program, totals=replace(totals, merge=_merges[known]))

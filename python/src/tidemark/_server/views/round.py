@@ -1,14 +1,9 @@
 """Computes a round of a view, and verifies one. Package view of the server explains how rounds are exactly once."""
 
-import datetime as dt
-from collections.abc import Mapping
-from contextlib import suppress
-from functools import cached_property, reduce
-from operator import and_
-from typing import Protocol
+from collections.abc import Callable, Mapping
+from functools import cached_property
 
 import pyarrow as pa
-import pyarrow.compute as pc
 
 from tidemark._client.connection import Document
 from tidemark._client.errors import InvalidError
@@ -16,108 +11,87 @@ from tidemark._client.quoting import quote_name
 from tidemark._engine.names import INTERNAL
 from tidemark._engine.result import Rows
 
+from .changes import Changes, Input, MissingRowsError
 from .compare import Comparison
+from .copies import numbered
+from .filters import Filters, all_of, matching
 from .inherit import InconvertibleError, converted
 from .plan import ADD, APPEND, Program, layout_of, with_current_averages
 from .rounding import variants
 from .shape import Table
 from .sql import PARTS, Session, listed
+from .subtract import Subtraction
 
-_CHANGE, _NUMBER, _DELETED = (f"{INTERNAL}{name}" for name in ("change", "number", "deleted"))
-_FILTER_VALUES = 10_000
+_DELETED = f"{INTERNAL}deleted"
 
 NO_ROWS: Rows = (pa.schema([(_DELETED, pa.bool_())]), iter(()))
 
 
-class Input(Protocol):
-    """A source with the columns that the query reads, or the view, at the offsets of a round."""
-
-    schema: pa.Schema
-    key: list[str]
-    has_history: bool  # it can be read at earlier offsets
-
-    def rows(self, filter: pc.Expression | None = None) -> str:
-        """Returns a query for the rows. It may have some that do not match."""
-
-    def changes(self) -> pa.Table:
-        """Returns those since the checkpoint, in the order of each key. With a key, their last column has their kinds."""
-
-    def lookup(self, keys: pa.Table) -> pa.Table:
-        """Returns the current rows of some distinct keys."""
-
-
-class _Changes:
-    """Of each key only the first and the last change count, so a row that came and went cannot fail a round."""
-
-    def __init__(self, session: Session, source: Input) -> None:
-        self._session = session
-        self._source = source
-        self._rows = source.changes()
-        self.exist = self._rows.num_rows > 0
-
-    @cached_property
-    def _table(self) -> str:
-        rows = self._rows
-        if self._source.key:
-            numbers = pc.cumulative_sum(pa.repeat(1, rows.num_rows))
-            rows = rows.rename_columns([*rows.column_names[:-1], _CHANGE]).append_column(_NUMBER, numbers)
-        return self._session.load(rows)
-
-    def _outermost(self, function: str, kinds: str) -> str:
-        is_outermost = f'"{_NUMBER}" = {function}("{_NUMBER}") OVER (PARTITION BY {listed(self._source.key)})'
-        columns = listed(self._source.schema.names)
-        return self._session.keep(
-            f'SELECT {columns} FROM {self._table} QUALIFY {is_outermost} AND "{_CHANGE}" IN {kinds}'
-        )
-
-    @cached_property
-    def before(self) -> str:
-        """The table of the rows that were replaced or deleted. The source must have a key."""
-        return self._outermost("min", "('-U', '-D')")
-
-    @cached_property
-    def after(self) -> str:
-        """The table of the new rows."""
-        return self._outermost("max", "('+I', '+U')") if self._source.key else self._table
-
-    def both(self) -> str:
-        return f"(FROM {self.before} UNION ALL FROM {self.after})" if self._source.key else self.after
-
-
 class Round:
-    def __init__(self, session: Session, program: Program, view: Input, sources: Mapping[str, Input]) -> None:
+    def __init__(
+        self, session: Session, program: Program, view: Input, sources: Mapping[str, Input], has_outlived: bool = False
+    ) -> None:
+        """has_outlived says that the view has what it made of rows which its log has lost, and that this log has been replaced."""
         self._session = session
         self._program = program
         self._view = view
         self._sources = sources
-        self._read_changes: dict[str, _Changes] = {}
+        self._has_outlived = has_outlived
+        self._filters = Filters(session, program.settings)
+        self._read_changes: dict[str, Changes] = {}
+        self._notes: Document = {}  # for the outcome
         session.configure(program.settings)
 
-    def _changes(self, name: str) -> _Changes:
+    def _changes(self, name: str) -> Changes:
         if name not in self._read_changes:
-            self._read_changes[name] = _Changes(self._session, self._sources[name])
+            self._read_changes[name] = Changes(self._session, self._sources[name])
         return self._read_changes[name]
+
+    @cached_property
+    def _written(self) -> Changes:
+        """What rounds that were cut off have written since the checkpoint."""
+        return Changes(self._session, self._view)
 
     def run(self, is_full: bool) -> tuple[Document, Rows]:
         """Returns the server's outcome, and the rows to write. All errors of the query are raised before the first row."""
         if outdated := self._changed_source():
             return {"outdated": outdated}, NO_ROWS
+        if self._has_outlived and not is_full:
+            self._skip_failing()
+        try:
+            outcome, rows = self._compute(is_full)
+        except MissingRowsError:
+            return {"lacks_removed": True}, NO_ROWS
+        return outcome | self._notes, rows
+
+    def _compute(self, is_full: bool) -> tuple[Document, Rows]:
         if self._program.kind == APPEND:
-            return self._append()
+            return self._unwritten(self._rows_for(self._bind_new_rows))
         tables = {name: Table(source.schema, source.key) for name, source in self._sources.items()}
         program = self._program = with_current_averages(self._session, self._program, tables)
         only_adds = program.only_adds and not is_full and not any(self._changes(j.source).exist for j in program.joins)
-        if only_adds and not program.totals and not _Changes(self._session, self._view).exist:
-            return self._add_rows()
-        if not is_full and (program.kind == ADD or (only_adds and program.totals)):
+        if only_adds and not program.totals:
+            return self._change_rows()
+        if not is_full and (program.kind == ADD or only_adds):
             wanted, current = self._add()
-        elif not is_full and program.scope:
-            wanted, current = self._recompute()
         else:
-            wanted, current = self._full()
-        return self._differences(self._store(self._program.with_key(wanted)), current)
+            wanted, current = self._recompute() if program.scope and not is_full else self._full()
+            if program.kind == ADD or program.only_adds:
+                self._notes["has_scanned"] = True
+        return self._differences(self._store(program.with_key(wanted)), current)
 
-    def inherit(self, former: Input) -> tuple[Document, Rows]:
+    def _skip_failing(self) -> None:
+        """A statement may have deleted the row at which the view has stopped, but the replaced table still has it."""
+        session, program = self._session, self._program
+
+        def attempt(rows: str) -> None:
+            session.bind(program.main, f"FROM {rows}")
+            session.keep(program.totals.added if program.totals else f"FROM ({program.query}\n)")
+
+        if failing := self._changes(program.main).skip_failing(attempt):
+            self._notes["failing"] = failing
+
+    def inherit(self, former: Input, is_last: bool = True) -> tuple[Document, Rows]:
         """Is `run` for a view that takes the rows of the one it replaces: all of them, or the changes of a log."""
         session, program = self._session, self._program
         if outdated := self._changed_source():
@@ -127,14 +101,33 @@ class Round:
         stored = session.keep(former.rows()) if former.key else session.load(former.changes())
         try:
             rows = converted(session, program, stored, self._view.schema)
+            if program.totals is None and self._changes(program.main).exist:
+                rows = self._after_statement(rows, former, is_last)
         except InconvertibleError as error:
             return {"inconvertible": str(error)}, NO_ROWS
         totals = program.totals
         if totals is None:
-            return self._unwritten(self._store(rows))
+            outcome, written = self._unwritten(self._store(rows))
+            return outcome | self._notes if is_last else outcome, written
         parts = f"(FROM ({totals.added}) LIMIT 0) UNION ALL SELECT {totals.stored} FROM ({rows})"
         session.cursor.execute(f"CREATE TEMP VIEW {PARTS} AS {parts}")
         return self._differences(self._store(program.with_key(totals.merge)), session.keep(self._view.rows()))
+
+    def _after_statement(self, rows: str, former: Input, is_last: bool) -> str:
+        """Takes a query for a slice of a former view, and leaves out what it made of the rows that a statement has changed.
+
+        Other rows of the source may have given equal ones, in any slice. So each slice holds all of those back, and the last one
+        adds as many as remain.
+        """
+        self._skip_failing()
+        removed = self._rows_for(self._bind_removed_rows)
+        are_equal = " AND ".join(f"own.{name} IS NOT DISTINCT FROM gone.{name}" for name in map(quote_name, self._view.schema.names))
+        others = f"FROM ({rows}) AS own ANTI JOIN {removed} AS gone ON {are_equal}"
+        if not is_last:
+            return others
+        all_rows = converted(self._session, self._program, f"({former.rows()})", self._view.schema)
+        held_back = f"FROM ({all_rows}) AS own SEMI JOIN {removed} AS gone ON {are_equal}"
+        return f"{others} UNION ALL ({held_back} EXCEPT ALL FROM {removed}) UNION ALL FROM {self._rows_for(self._bind_new_rows)}"
 
     def _changed_source(self) -> str:
         """Returns the name of a source that the plan no longer fits, or nothing."""
@@ -174,22 +167,31 @@ class Round:
         for name, source in self._sources.items():
             self._session.bind(name, source.rows())
 
-    def _bind_new_rows(self) -> None:
+    def _bind_changes(self, rows_of: Callable[[Changes], str]) -> None:
         """Without joins, several sources are the logs of a UNION ALL."""
         if self._program.joins:
-            self._bind_with_joined(self._changes(self._program.main).after)
+            self._bind_with_joined(rows_of(self._changes(self._program.main)))
             return
         for name in self._sources:
-            self._session.bind(name, f"FROM {self._changes(name).after}")
+            self._session.bind(name, f"FROM {rows_of(self._changes(name))}")
 
-    def _append(self) -> tuple[Document, Rows]:
-        self._bind_new_rows()
-        return self._unwritten(self._store(f"FROM ({self._program.query}\n)"))
+    def _bind_new_rows(self) -> None:
+        self._bind_changes(lambda changes: changes.after)
+
+    def _bind_removed_rows(self) -> None:
+        self._bind_changes(lambda changes: changes.before)
+
+    def _has_removed(self) -> bool:
+        return any(self._changes(name).has_removed for name in self._sources)
+
+    def _rows_for(self, bind: Callable[[], None]) -> str:
+        """Returns a table with what some rows of the sources give a view without totals."""
+        bind()
+        return self._store(self._program.with_key(f"FROM ({self._program.query}\n)"))
 
     def _unwritten(self, new: str) -> tuple[Document, Rows]:
         """Returns the rows of a table that no round has appended since the checkpoint."""
-        session = self._session
-        written = _Changes(session, self._view)
+        session, written = self._session, self._written
         if written.exist:
             if session.fetch(f"SELECT 1 FROM (FROM {written.after} EXCEPT ALL FROM {new}) LIMIT 1"):
                 return {"is_ahead": True}, NO_ROWS
@@ -235,65 +237,68 @@ class Round:
             return session.load(source.schema.empty_table())
         whole = {quote_name(column): column for column in source.schema.names}
         pairs = zip(values, names, strict=True)
-        found = source.rows(_all_of([self._among(source, whole.get(value, ""), wanted, each) for value, each in pairs]))
-        return session.keep(_matching(found, [f"TRY({value})" for value in values], wanted, names))
+        found = source.rows(all_of([self._filters.among(source.schema, whole.get(value, ""), wanted, each) for value, each in pairs]))
+        return session.keep(matching(found, [f"TRY({value})" for value in values], wanted, names))
 
-    def _add_rows(self) -> tuple[Document, Rows]:
-        """Gives the view the result for the new rows of a log, and reads no older ones."""
-        session, program = self._session, self._program
-        self._bind_new_rows()
-        new = self._store(program.with_key(self._result()))
-        if program.unique:  # which no row of the view may have yet
-            current = self._look_up(f"SELECT {listed(program.key)} FROM {new}")
-            return self._differences(session.keep(f"FROM {new} UNION ALL FROM {current}"), current)
-        digest, copy = map(quote_name, program.key)
-        digests = [each for (each,) in session.fetch(f"SELECT DISTINCT {digest} FROM {new}")]
-        counts = session.load(pa.table([digests, self._count_copies(digests)], schema=self._key_schema()))
-        numbered = f"new.* REPLACE (new.{copy} + counts.{copy} AS {copy})"
-        return {}, session.stream(
-            f'SELECT {numbered}, false AS "{_DELETED}" FROM {new} AS new JOIN {counts} AS counts USING ({digest})'
-        )
-
-    def _key_schema(self) -> pa.Schema:
-        return pa.schema(map(self._view.schema.field, self._program.key))
-
-    def _count_copies(self, digests: list[str]) -> list[int]:
-        """The copies of a row are numbered from 1, so a binary search finds the last without reading them all."""
-        present = dict.fromkeys(digests, 0)
-        absent: dict[str, int] = {}
-        while probes := {
-            digest: (low + absent[digest]) // 2 if digest in absent else 2 * low + 1
-            for digest, low in present.items()
-            if absent.get(digest) != low + 1
-        }:
-            keys = pa.table([list(probes), list(probes.values())], schema=self._key_schema())
-            found = set(self._view.lookup(keys).column(self._program.key[0]).to_pylist())
-            for digest, number in probes.items():
-                (present if digest in found else absent)[digest] = number
-        return list(present.values())
+    def _change_rows(self) -> tuple[Document, Rows]:
+        """Gives the view the result for the new rows of a log, and takes out that for the removed ones. It reads no others."""
+        session, program, written = self._session, self._program, self._written
+        new = self._rows_for(self._bind_new_rows)
+        gone = self._rows_for(self._bind_removed_rows) if self._has_removed() else f"(FROM {new} LIMIT 0)"
+        if not program.unique:
+            new, gone = numbered(session, self._view, written, new, gone)
+            if not written.exist:
+                return {}, session.stream(f'SELECT *, false AS "{_DELETED}" FROM {new} UNION ALL SELECT *, true FROM {gone}')
+        key = listed(program.key)
+        touched = [new, gone, written.both()] if written.exist else [new, gone]
+        current = self._look_up(" UNION ALL ".join(f"SELECT {key} FROM {rows}" for rows in touched))
+        base = written.undone(current)
+        if session.fetch(f"SELECT 1 FROM {gone} AS gone ANTI JOIN {base} AS base USING ({key}) LIMIT 1"):
+            raise MissingRowsError
+        wanted = session.keep(f"FROM {new} UNION ALL FROM {base} AS base ANTI JOIN {gone} AS gone USING ({key})")
+        return self._differences(wanted, current)
 
     def _add(self) -> tuple[str, str]:
-        session, program = self._session, self._program
+        session, program, written = self._session, self._program, self._written
         totals = program.totals
         assert totals is not None
-        main = self._sources[program.main]
-        changes = self._changes(program.main)
+        is_keyed = bool(self._sources[program.main].key)
         self._bind_new_rows()
-        parts = f"FROM {session.keep(totals.added)}"
-        if main.key:
-            session.bind(program.main, f"FROM {changes.before}")
-            parts += f" UNION ALL SELECT {totals.removed} FROM {session.keep(totals.added)}"
+        parts = added = f"FROM {session.keep(totals.added)}"
+        removed = ""
+        if is_keyed or self._has_removed():
+            self._bind_removed_rows()
+            removed = f"FROM {session.keep(totals.added)}"
+            parts += f" UNION ALL SELECT {totals.removed} {removed}" if is_keyed else f" UNION ALL {removed}"
         key = listed(program.key)
         keys = f"SELECT {key} FROM ({program.with_key(f'SELECT {totals.groups or 0} FROM ({parts})')})"
-        written = _Changes(session, self._view)
         if written.exist:
             keys += f" UNION ALL SELECT {key} FROM {written.both()}"
-        current = self._look_up(keys, may_repeat=bool(main.key) or written.exist)
-        base = current
-        if written.exist:
-            base = f"(FROM {current} ANTI JOIN {written.after} USING ({key}) UNION ALL FROM {written.before})"
-        session.cursor.execute(f"CREATE TEMP VIEW {PARTS} AS {parts} UNION ALL SELECT {totals.stored} FROM {base}")
+        current = self._look_up(keys, may_repeat=bool(removed) or written.exist)
+        stored = f"SELECT {totals.stored} FROM {written.undone(current)}"
+        if removed and not is_keyed:
+            parts = self._subtracted(Subtraction(session, totals, stored, added, removed))
+        else:
+            parts += f" UNION ALL {stored}"
+        session.cursor.execute(f"CREATE TEMP VIEW {PARTS} AS {parts}")
         return totals.merge, current
+
+    def _subtracted(self, subtraction: Subtraction) -> str:
+        if not self._has_outlived:
+            return subtraction.with_reading(self._bind_groups)
+        parts, unadjusted = subtraction.without_reading()
+        if unadjusted:
+            self._notes["unadjusted"] = unadjusted
+        return parts
+
+    def _bind_groups(self, groups: str) -> None:
+        """Binds the sources to rows that include those of a table's groups."""
+        program = self._program
+        main = self._sources[program.main]
+        known = self._session.cursor.sql(f"FROM {groups}").columns
+        within = self._filters.of_scopes(main.schema, [each for each in program.scope if each.column in known], groups, has_old=True)
+        for name, source in self._sources.items():
+            self._session.bind(name, source.rows(within if name == program.main else None))
 
     def _look_up(self, keys: str, may_repeat: bool = True) -> str:
         found = self._session.arrow(f"SELECT DISTINCT * FROM ({keys})" if may_repeat else keys).drop_null()
@@ -309,23 +314,21 @@ class Round:
         ]  # the query may filter out a row before it would fail
         select = ", ".join(f"{origin} AS {quote_name(name)}" for origin, name in zip(origins, columns, strict=True))
         others = [f"SELECT {select} FROM {rows}" for rows in self._with_changed_joins()]
-        written = _Changes(session, self._view)
-        if written.exist:
-            others.append(f"SELECT {listed(columns)} FROM {written.both()}")
+        if self._written.exist:
+            others.append(f"SELECT {listed(columns)} FROM {self._written.both()}")
         touched = " UNION ALL ".join([f"SELECT {select} FROM {changes.both()}", *others])
         scopes = session.keep(f"SELECT DISTINCT * FROM ({touched})")
         if main.key and not others and set(main.key) <= {each.equal for each in program.scope}:
             rows = changes.after
         else:
-            filters = [self._among(main, each.equal, scopes, each.column) for each in program.scope]
-            filters += [self._not_before(main, each.not_before, scopes, each.column) for each in program.scope]
-            rows = session.keep(_matching(main.rows(_all_of(filters)), origins, scopes, columns))
+            within = self._filters.of_scopes(main.schema, program.scope, scopes, has_old=changes.has_removed or self._written.exist)
+            rows = session.keep(matching(main.rows(within), origins, scopes, columns))
         self._bind_with_joined(rows)
         if set(columns) == set(program.unique):
             current = self._look_up(f"SELECT {listed(program.key)} FROM ({program.with_key(f'FROM {scopes}')})")
         else:
-            stored = self._view.rows(_all_of([self._among(self._view, name, scopes, name) for name in columns]))
-            current = session.keep(_matching(stored, list(map(quote_name, columns)), scopes, columns))
+            stored = self._view.rows(all_of([self._filters.among(self._view.schema, name, scopes, name) for name in columns]))
+            current = session.keep(matching(stored, list(map(quote_name, columns)), scopes, columns))
         return self._result(), current
 
     def _with_changed_joins(self) -> list[str]:
@@ -339,35 +342,6 @@ class Round:
                 rows = f"(FROM {' UNION ALL FROM '.join(touched)})"
                 found[join.parent].append(self._search(sources[join.parent], join.parent_values, rows, join.values))
         return found[0]
-
-    def _among(self, source: Input, column: str, table: str, values: str) -> pc.Expression | None:
-        """Returns a filter that spares reading the rows whose column has none of some values, if there is one."""
-        kind = source.schema.field(column).type if column else pa.null()
-        tests = (pa.types.is_integer, pa.types.is_string, pa.types.is_large_string, pa.types.is_date32)
-        if not any(test(kind) for test in tests) and not (pa.types.is_timestamp(kind) and kind.unit != "ns"):
-            return None
-        found = self._session.arrow(f"SELECT DISTINCT {quote_name(values)} FROM {table} LIMIT {_FILTER_VALUES}").column(
-            0
-        )
-        if len(found) < _FILTER_VALUES:
-            with suppress(pa.ArrowException):  # a value is out of the column's range
-                matches = pc.field(column).isin(found.drop_null().combine_chunks().cast(kind))
-                return matches | pc.field(column).is_null() if found.null_count else matches
-        return None
-
-    def _not_before(self, source: Input, column: str, table: str, starts: str) -> pc.Expression | None:
-        if not column:
-            return None
-        start = quote_name(starts)
-        [(earliest, is_plain)] = self._session.fetch(
-            f"SELECT epoch(min({start})), bool_and(coalesce(year({start}) BETWEEN 1700 AND 2200, false)) FROM {table}"
-        )
-        if not is_plain:
-            return None
-        # DuckDB may round nanoseconds up, and in another time zone a day may begin before it does in UTC.
-        margin = 86_400 if "TimeZone" in self._program.settings else 2
-        bound = dt.datetime.fromtimestamp(int(earliest) - margin, dt.UTC)
-        return pc.field(column) >= pa.scalar(bound, source.schema.field(column).type)
 
     def _differences(self, wanted: str, current: str) -> tuple[Document, Rows]:
         session, program = self._session, self._program
@@ -412,16 +386,3 @@ class Round:
         unique = [] if has_one_row else list(map(quote_name, program.unique)) or names
         comparison = Comparison(session, types, unique)
         return result | comparison.run(wanted, stored, lambda: list(map(as_stored, variants(program.query))))
-
-
-def _matching(rows: str, values: list[str], table: str, columns: list[str]) -> str:
-    """Returns a query for the rows whose values equal the values of a row of a table."""
-    names = [f'"{INTERNAL}v{at}"' for at in range(len(values))]
-    wanted = ", ".join(f"{quote_name(column)} AS {name}" for column, name in zip(columns, names, strict=True))
-    are_equal = " AND ".join(f"{value} IS NOT DISTINCT FROM {name}" for value, name in zip(values, names, strict=True))
-    return f'FROM ({rows}) AS "{INTERNAL}rows" SEMI JOIN (SELECT {wanted} FROM {table}) AS "{INTERNAL}values" ON {are_equal}'
-
-
-def _all_of(filters: list[pc.Expression | None]) -> pc.Expression | None:
-    known = [each for each in filters if each is not None]
-    return reduce(and_, known) if known else None

@@ -1,5 +1,6 @@
 """Does the server's tasks for views in a SQL worker. Package view of the server describes them."""
 
+from base64 import b64decode
 from collections.abc import Callable
 from dataclasses import replace
 from functools import cache
@@ -10,7 +11,7 @@ import pyarrow.compute as pc
 from pyarrow import flight
 
 from tidemark._client.connection import Description, Document, encode
-from tidemark._client.errors import InvalidError, NotFoundError
+from tidemark._client.errors import InvalidError, NotFoundError, OutOfRangeError
 from tidemark._client.keys import lookup
 from tidemark._client.scan import Source, fetch, select
 from tidemark._client.warnings import warn
@@ -23,12 +24,14 @@ from tidemark._engine.tables import full_name
 from tidemark._engine.types import cut_nanoseconds, readable
 from tidemark._server.postgres.session import CORRECTS_CALLS, IS_STRICT
 
+from .changes import MissingRowsError
 from .inherit import former_columns
 from .plain import current_views
 from .plan import Planner, Program, review
 from .round import NO_ROWS, Round
 from .shape import Table
 from .sql import Session, listed
+from .subtract import is_counted
 from .translation import is_equivalent
 from .written import Meaning, meaning_of
 
@@ -69,9 +72,9 @@ def answer(cursor: duckdb.DuckDBPyConnection, catalog: ServerCatalog, task: Docu
     for name, planned in task.get("text_types", {}).items():
         if planned != _text_types(sources[name].table, program.columns[name]):
             return {"outdated": name}, NO_ROWS
-    computed = Round(session, program, view, sources)
+    computed = Round(session, program, view, sources, task.get("has_outlived", False))
     if "former" in task:
-        return computed.inherit(_Input(session, catalog, task["former"], None))
+        return computed.inherit(_Input(session, catalog, task["former"], None), is_last=not task.get("is_partial"))
     return (computed.verify(), NO_ROWS) if task["op"] == "verify" else computed.run(task.get("is_full", False))
 
 
@@ -101,7 +104,9 @@ def _plan(session: Session, catalog: ServerCatalog, opened: _Opener, task: Docum
     inherited = task.get("inherited_columns", {})
     meaning = _meaning(catalog, opened, task, names)
     planner = Planner(session, meaning.translation.query, names, lambda name: _describe(opened, name, inherited.get(name)), meaning.views)
-    plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("drops_expired", False))
+    former = _program(task["program"]).totals if inherited else None
+    has_counts = is_counted(former) if former else None  # an heir cannot count the rows that have expired
+    plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("drops_expired", False), has_counts)
     plan |= {"query": meaning.translation.query, "dialect": meaning.translation.dialect, "lineage": meaning.completed(plan["lineage"])}
     if task.get("dialect") or meaning.views:
         plan["lineage"]["text_types"] = {name: _text_types(opened(name)[0], read) for name, read in plan["columns"].items()}
@@ -191,8 +196,21 @@ class _Input:
 
     def changes(self) -> pa.Table:
         schema = self.schema.append(pa.field("_change", pa.string())) if self.key else self.schema
-        endpoints = [flight.FlightEndpoint(encode(ticket), []) for ticket in self._given["changes"]]
-        return self._conformed(list(fetch(self._source.connection, endpoints)), schema)
+        return self._conformed([*self._fetch(self._given["changes"]), *self._of_statement("added")], schema)
+
+    def removed(self) -> pa.Table:
+        try:
+            batches = self._fetch(self._given.get("removed", []))
+        except (OutOfRangeError, NotFoundError) as error:  # their time is up, or their partition is gone
+            raise MissingRowsError from error
+        return self._conformed([*batches, *self._of_statement("removed")], self.schema)
+
+    def _fetch(self, tickets: list[Document]) -> list[pa.RecordBatch]:
+        return list(fetch(self._source.connection, [flight.FlightEndpoint(encode(ticket), []) for ticket in tickets]))
+
+    def _of_statement(self, side: str) -> list[pa.RecordBatch]:
+        streams = [b64decode(part[side]) for part in self._given.get("statement", ()) if side in part]
+        return [batch.select(self.schema.names) for stream in streams for batch in pa.ipc.open_stream(stream)]
 
     def lookup(self, keys: pa.Table) -> pa.Table:
         found = lookup(self._source.connection, self.table, keys, quiet=True).to_batches() if keys.num_rows else []
