@@ -241,6 +241,10 @@ func (s situation) takeSlice(p *step, name string, was position, now observed) {
 	to := now.position
 	to.Buckets = maps.Clone(now.Buckets)
 	left := s.sliceRows
+	hasTotalsToPublish := s.program.Totals != nil && s.last.IsFilled && s.hasNewStatement()
+	if rows := now.since(was); hasTotalsToPublish && !s.areTooMany(rows) { // the changelog would have the totals after each slice
+		left = rows
+	}
 	for _, b := range now.sorted() {
 		before, after := was.Buckets[b], now.Buckets[b]
 		first := max(before.End, after.Start)

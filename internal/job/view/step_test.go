@@ -161,3 +161,15 @@ func TestRowsOfARoundThatWasCutOffMakeTheNextOneDue(t *testing.T) {
 	s.view.position = partitions(span{Start: 4, End: 5})
 	require.NotEmpty(t, s.step().restart)
 }
+
+func TestTotalsTakeAStatementInOneRoundIfThatFits(t *testing.T) {
+	for rows, isPartial := range map[int64]bool{maxChanges: false, maxChanges + 1: true} {
+		now := partitions(span{End: rows})
+		now.LastCommit = 1
+		s := between(protocol.PlanAdd, meta.LogTable, partitions(span{}), now)
+		s.program.Totals = &struct{}{}
+		require.Equal(t, isPartial, s.step().isPartial)
+		s.sliceRows /= 4
+		require.True(t, s.step().isPartial, "after a round has run out of memory")
+	}
+}
