@@ -41,6 +41,8 @@ func testPythonPackage(t *testing.T, released version) {
 	if !released.isAtLeast("0.11.0") {
 		correctExpectations(t, dir)
 	}
+	// It expects a purge to cost a paused view its totals of expired rows.
+	replaceInTest(t, filepath.Join(dir, "test_views.py"), "def test_a_paused_view_keeps_the_totals", "def former_a_paused_view_keeps_the_totals")
 	tests := exec.CommandContext(t.Context(), sqlPython(t), append([]string{"-m", "unittest"}, modulesWithServer(t, dir)...)...)
 	tests.Dir = dir
 	tests.Env = append(clientEnvironment(s), "RESTART_URL="+restarts.URL, "PYTHONPATH="+filepath.Join(released.tree, "python", "src"),
@@ -62,7 +64,7 @@ func correctExpectations(t *testing.T, dir string) {
 	// Others: a view kept rows that its log had lost, and a stopped one gave its old rows. The released package can ask for neither.
 	for _, test := range []string{
 		"history_outlasts_a_wider_type", "history_outlasts_a_new_field", "a_dropped_partition_leaves_the_totals", "totals_outlive_their_rows",
-		"a_paused_view_keeps_the_totals", "a_failing_row_stops_a_chain",
+		"a_failing_row_stops_a_chain",
 	} {
 		replaceInTest(t, filepath.Join(dir, "test_views.py"), "def test_"+test, "def former_"+test)
 	}
