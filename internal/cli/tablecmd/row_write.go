@@ -45,7 +45,7 @@ func NewWrite() *cobra.Command {
 header line and the spelling of numbers and dates are detected; columns are matched by name, and folders such as region=north add
 one. A table with a primary key updates the columns that the file has, and applies a column _change as 'read --changes' writes it.
 
-Rows are durable when the command ends. Files are checked first, so a bad value stores nothing. From a pipe, the rows before it may be stored.
+Rows are durable when the command ends. The input is checked first, so a bad value stores nothing. Only a pipe that pauses, or lasts over a minute, is stored as it arrives.
 
 ` + SchemaHelp,
 		Example: `  tidemark write flights flights.csv --create --null NA
@@ -230,7 +230,7 @@ func (w *writing) target(table *protocol.Table, file *tablefile.File) (*arrow.Sc
 // maxKeptBytes bounds the rows that wait in memory between their check and their write, instead of being read again.
 const maxKeptBytes = 64 << 20
 
-// checkFiles finds a bad value before anything is stored, so that the corrected files can be written again. It leaves out pipes.
+// checkFiles finds a bad value before anything is stored, so that the corrected files can be written again. It leaves out open pipes.
 func (w *writing) checkFiles(table *protocol.Table) error {
 	if w.dryRun {
 		return nil

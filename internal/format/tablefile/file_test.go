@@ -371,6 +371,49 @@ func TestRowsOfAnOpenPipeAreDeliveredAsTheyArrive(t *testing.T) {
 	}
 }
 
+func TestAPipeIsCheckedLikeAFileUnlessItPausesOrLastsTooLong(t *testing.T) {
+	lines := strings.Repeat(strings.Repeat("x", 1000)+",1\n", 300) // more than steadyBytes
+	for name, c := range map[string]struct {
+		parts     int
+		pause     time.Duration
+		isChecked bool
+	}{
+		"larger than the sample": {parts: 20, isChecked: true},
+		"slow but steady":        {parts: 6, pause: 700 * time.Millisecond, isChecked: true},
+		"pausing":                {parts: 2, pause: 3 * sampleTime},
+		"without an end":         {parts: 70, pause: 990 * time.Millisecond},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			target := schemaOf(t, "a string, b int8")
+			r, w := io.Pipe()
+			go func() {
+				_, _ = io.WriteString(w, "a,b\n")
+				for range c.parts {
+					_, _ = io.WriteString(w, lines)
+					time.Sleep(c.pause)
+				}
+				_, _ = io.WriteString(w, "x,oops\n")
+				_ = w.Close()
+			}()
+			f, err := Open(t.Context(), "in", r, Options{Declared: target.Fields()})
+			require.NoError(t, err, name)
+			var rows int64
+			count := func(batch arrow.RecordBatch) error {
+				rows += batch.NumRows()
+				return nil
+			}
+			_, err = f.Check(target, 0, count)
+			require.Equal(t, c.isChecked, err != nil, name)
+			if err == nil {
+				err = f.Read(target, count)
+				require.EqualValues(t, 300*c.parts, rows, name)
+			}
+			require.ErrorContains(t, err, "oops", name)
+			require.NoError(t, f.Close())
+		})
+	}
+}
+
 func FuzzRecordsDoNotDependOnReadSizes(f *testing.F) {
 	f.Add("a,\"b\"\"\r\n\" ,c\r\n\r\"\"\n\"x\"y", byte(','))
 	f.Add("\"a\"b\t\"c\n", byte('\t'))

@@ -61,6 +61,18 @@ func (in *input) attach(r io.Reader) error {
 		return nil
 	}
 	in.pipe = p
+	if err != nil || len(head) < steadyBytes {
+		return err
+	}
+	var hasEnded bool
+	in.stored, err = in.temporary(func(out *bufio.Writer) (err error) {
+		_, _ = out.Write(head) // later calls return its error
+		hasEnded, err = p.copyWhileSteady(out)
+		return err
+	})
+	if hasEnded {
+		in.pipe = nil
+	}
 	return err
 }
 

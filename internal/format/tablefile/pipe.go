@@ -3,6 +3,8 @@ package tablefile
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"time"
 )
@@ -11,6 +13,13 @@ const (
 	sampleBytes = 4 << 20
 	sampleTime  = time.Second // from the first complete line
 	linger      = 50 * time.Millisecond
+)
+
+// A pipe that delivers steadily is probably a file, and is read to its end, so that a bad value stores nothing. One that trickles, as
+// from tail -f, or that does not end, is stored as it arrives.
+const (
+	steadyBytes  = 256 << 10 // in each sampleTime
+	maxSpoolTime = time.Minute
 )
 
 // pipe reads a blocking source so that waiting can be cancelled and used to deliver pending rows. A read from standard input
@@ -64,6 +73,41 @@ func (p *pipe) sample() (head []byte, err error) {
 		}
 	}
 	return head, err
+}
+
+// copyWhileSteady consumes the pipe until it slows down, or for maxSpoolTime. It reports whether the pipe has ended.
+func (p *pipe) copyWhileSteady(out io.Writer) (hasEnded bool, _ error) {
+	for range maxSpoolTime / sampleTime {
+		copied, err := p.copyFor(out, sampleTime)
+		if errors.Is(err, io.EOF) {
+			return true, nil
+		}
+		if err != nil || copied < steadyBytes {
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+// copyFor returns io.EOF at the end of the pipe.
+func (p *pipe) copyFor(out io.Writer, period time.Duration) (copied int, _ error) {
+	timeout := time.After(period)
+	for {
+		select {
+		case c := <-p.chunks:
+			copied += len(c.data)
+			if _, err := out.Write(c.data); err != nil {
+				return copied, fmt.Errorf("cannot keep the input in a temporary file (TMPDIR chooses where): %w", err)
+			}
+			if c.err != nil {
+				return copied, c.err
+			}
+		case <-timeout:
+			return copied, nil
+		case <-p.ctx.Done():
+			return copied, p.ctx.Err()
+		}
+	}
 }
 
 func (p *pipe) Read(into []byte) (int, error) {
