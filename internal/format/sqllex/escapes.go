@@ -18,8 +18,8 @@ func Unescape(token string) (string, error) {
 		switch rest[0] {
 		case '\\':
 			value, rest = appendEscape(value, rest[1:])
-		case '\'': // which is doubled
-			value, rest = append(value, '\''), rest[2:]
+		case '\'':
+			value, rest = appendQuote(value, token[len(token)-len(rest):])
 		default:
 			value, rest = append(value, rest[0]), rest[1:]
 		}
@@ -29,6 +29,21 @@ func Unescape(token string) (string, error) {
 		return "", ErrEscape
 	}
 	return text, nil
+}
+
+// appendQuote takes the rest of a token after a quote, which is doubled or ends a part that is continued. Its rest lacks the last quote.
+func appendQuote(value []byte, text string) (_ []byte, rest string) {
+	gap := continuation(text)
+	if gap == 0 {
+		value = append(value, '\'')
+	}
+	return value, text[gap+1 : len(text)-1]
+}
+
+// IsContinued reports whether a [String] that begins with E has several parts. DuckDB would not read the escapes of the later ones.
+func IsContinued(token string) bool {
+	_, length := quoted(String, token, 1, true)
+	return length < len(token)
 }
 
 // Unquote returns the value of a [Quoted], or of a [String] that does not begin with E.

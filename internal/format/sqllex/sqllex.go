@@ -65,11 +65,11 @@ func (d Dialect) First(text string) (_ Kind, length int) {
 func firstOfStatement(text string) (_ Kind, length int) {
 	switch {
 	case strings.HasPrefix(text, "--"):
-		return Space, span(text, 0, func(r rune) bool { return r != '\r' && r != '\n' })
+		return Space, span(text, 0, isWithinLine)
 	case strings.HasPrefix(text, "/*"):
 		return nestedComment(text)
 	case strings.HasPrefix(text, "e'"), strings.HasPrefix(text, "E'"):
-		return quoted(String, text, 1, true)
+		return escapeString(text)
 	case isLetter(rune(text[0])):
 		return Word, span(text, 0, func(r rune) bool { return isAlphanumeric(r) || r == '$' })
 	case text[0] == '$':
@@ -98,6 +98,34 @@ func firstOfFilter(text string) (_ Kind, length int) {
 	}
 	return Symbol, 0
 }
+
+// escapeString takes a text that begins with E'. The parts that continue it on later lines have escapes too, so they belong to its token.
+func escapeString(text string) (kind Kind, length int) {
+	kind, length = quoted(String, text, 1, true)
+	for kind == String {
+		gap := continuation(text[length:])
+		if gap == 0 {
+			return kind, length
+		}
+		kind, length = quoted(String, text, length+gap, true)
+	}
+	return Unclosed, len("E'")
+}
+
+// continuation takes the text after a string. If the next token is a string that continues it, it returns the length of the white space
+// and the line comments between them, which have a line break. Otherwise it returns 0.
+func continuation(text string) (gap int) {
+	gap = span(text, 0, isSpace)
+	for strings.HasPrefix(text[gap:], "--") {
+		gap = span(text, span(text, gap, isWithinLine), isSpace)
+	}
+	if !strings.HasPrefix(text[gap:], "'") || !strings.ContainsAny(text[:gap], "\r\n") {
+		return 0
+	}
+	return gap
+}
+
+func isWithinLine(r rune) bool { return r != '\r' && r != '\n' }
 
 func nestedComment(text string) (_ Kind, length int) {
 	for i, depth := 0, 0; i+1 < len(text); i++ {

@@ -15,11 +15,16 @@ import (
 func TestStringsWithAnEHaveAllOfPostgreSQLsEscapes(t *testing.T) {
 	for text, want := range map[string]string{
 		`E'\b\f\n\r\t'`: "\b\f\n\r\t", `e'\1\037\1011'`: "\x01\x1fA1", `E'\x1f\x9\xg'`: "\x1f\txg", `E'\\N\N\'''\|'`: `\NN''|`,
-		`E'\u00e9\U0001F600\ud83d\ude00\303\251'`: "é😀😀é",
+		`E'\u00e9\U0001F600\ud83d\ude00\303\251'`:          "é😀😀é",
+		"E'\\1'\n'2\\'; select 2; --' -- it's\n\n'''\\\\'": "\x012'; select 2; --'\\", "E''\n''": "", "E'a' 'b'": "a", "E'a' /* */\n'b'": "a",
 	} {
 		statement, _, err := sqlstatement.Tokenize(text)
 		require.NoError(t, err, text)
 		require.Equal(t, want, statement[0].Value(), text)
+	}
+	for part, err := range sqlstatement.Split("select E'a'\n'b\\'; select 2; --'") {
+		require.NoError(t, err)
+		require.Contains(t, part, "select 2; --'")
 	}
 	for _, text := range []string{`E'\0'`, `E'\xff'`, `E'\u12'`, `E'\ud83d'`, `E'\ud83d\u0041'`, `E'\UFFFFFFFF'`} {
 		_, _, err := sqlstatement.Tokenize(text)

@@ -42,7 +42,7 @@ func errUnclosed(text string) error {
 }
 
 // Tokenize returns the tokens of a text that has at most one statement, and that statement's text without its semicolons.
-func Tokenize(text string) (statement Tokens, written string, _ error) {
+func Tokenize(text string) (statement Tokens, written string, err error) {
 	start, end := 0, 0 // the bounds of the statement, from after the semicolon before it
 	hasEnded := false
 	for at := 0; at < len(text); {
@@ -60,7 +60,7 @@ func Tokenize(text string) (statement Tokens, written string, _ error) {
 		case hasEnded:
 			return nil, "", errorf("42601", "cannot insert multiple commands into a prepared statement")
 		default:
-			if err := next.checkEscapes(); err != nil {
+			if next, err = next.withCheckedEscapes(); err != nil {
 				return nil, "", err
 			}
 			statement = append(statement, next)
@@ -70,12 +70,19 @@ func Tokenize(text string) (statement Tokens, written string, _ error) {
 	return statement, text[start:end], nil
 }
 
-func (t Token) checkEscapes() error {
+// withCheckedEscapes also joins the parts of a continued string, for DuckDB.
+func (t Token) withCheckedEscapes() (Token, error) {
 	if !t.hasEscapes() {
-		return nil
+		return t, nil
 	}
-	if _, err := sqllex.Unescape(t.Text); err != nil {
-		return errorf("22025", "%v: %.50s", err, t.Text)
+	value, err := sqllex.Unescape(t.Text)
+	if err != nil {
+		return t, errorf("22025", "%v: %.50s", err, t.Text)
 	}
-	return nil
+	if sqllex.IsContinued(t.Text) {
+		t.Text = "E'" + escapes.Replace(value) + "'"
+	}
+	return t, nil
 }
+
+var escapes = strings.NewReplacer(`\`, `\\`, "'", "''")

@@ -142,6 +142,10 @@ func (p *parser) quotedText() string {
 	if p.text[0] != 'e' && p.text[0] != 'E' {
 		return sqllex.Unquote(p.next())
 	}
+	if !p.isPostgres && sqllex.IsContinued(p.text) {
+		p.unexpected()
+		return ""
+	}
 	text, err := sqllex.Unescape(p.next())
 	if err != nil {
 		p.fail(err)
