@@ -124,7 +124,7 @@ func (a alteration) run(ctx context.Context, s *Service, session Session) error 
 		return a.replace(ctx, s, session)
 	}
 	warning.AddAll(ctx, a.skipped)
-	if a.newName.text == "" && a.added.key == nil && a.added.unenforced == nil && !a.changesColumns() && !a.options.changesRowTTL() {
+	if a.newName.text == "" && a.added.key == nil && a.added.unenforced == nil && a.added.unique == nil && !a.changesColumns() && !a.options.changesRowTTL() {
 		return nil // pg_dump also names sequences and views here
 	}
 	t, err := s.find(ctx, session, a.table)
@@ -206,7 +206,7 @@ func (a alteration) addKey(ctx context.Context, s *Service, session Session, t *
 	if err != nil {
 		return err
 	}
-	skipped, err := session.skipConstraints(slices.Concat(a.added.unenforced, unenforcedKey(key))...)
+	skipped, err := session.skipConstraints(slices.Concat(a.added.withKey(textsOf(a.added.key)).unenforced, unenforcedKey(key))...)
 	if err != nil {
 		return err
 	}
@@ -262,7 +262,7 @@ func (a alteration) changeColumns(ctx context.Context, s *Service, session Sessi
 }
 
 func (a alteration) newColumns(session Session, t *tablecatalog.Table, now time.Time) (fields []arrow.Field, warnings []string, err error) {
-	missing := columnList{unenforced: a.added.unenforced}
+	missing := columnList{unenforced: a.added.withKey(t.Options.PrimaryKey).unenforced}
 	for _, c := range a.added.columns {
 		switch {
 		case hasColumn(t.Newest().Schema.Fields(), c.name) && slices.Contains(a.mayExist, c.name):

@@ -20,6 +20,8 @@ type columnList struct {
 	key     []name
 	// unenforced has the kinds of the constraints that tables do not have, such as CHECK, unless they say NOT ENFORCED.
 	unenforced []string
+	// unique has the columns of each UNIQUE without NOT ENFORCED, which a primary key may imply.
+	unique [][]name
 }
 
 // columnDefinition is the type and the constraints of a column or a domain.
@@ -48,7 +50,10 @@ func (l *columnList) parseItem(p *parser) {
 	case p.take("primary", "key"):
 		l.setKey(p, p.names())
 		p.skipConstraintOptions()
-	case p.is("unique", "check", "exclude", "foreign"):
+	case p.take("unique"):
+		p.skipConstraintOptions()
+		l.addUnique(p, p.plainColumns())
+	case p.is("check", "exclude", "foreign"):
 		kind := strings.Replace(strings.ToUpper(p.text), "FOREIGN", "FOREIGN KEY", 1)
 		p.skipExpression("not")
 		for p.is("not") && !p.comes("not", "enforced") { // as in NOT VALID
@@ -90,6 +95,8 @@ func (l *columnList) parseColumn(p *parser, column name) {
 			p.takeOneOf("stored", "virtual")
 		case p.take("collate"):
 			c.locale = p.collation()
+		case p.take("unique"):
+			l.addUnique(p, []name{column})
 		case l.takeUnenforced(p):
 		default:
 			l.columns = append(l.columns, c)
@@ -102,8 +109,6 @@ func (l *columnList) parseColumn(p *parser, column name) {
 // takeUnenforced moves past a constraint of a column that tables do not have, if one comes next.
 func (l *columnList) takeUnenforced(p *parser) bool {
 	switch {
-	case p.take("unique"):
-		l.leaveOut(p, "UNIQUE")
 	case p.take("check"):
 		p.skipParentheses()
 		l.leaveOut(p, "CHECK")
@@ -225,7 +230,7 @@ func (l columnList) fields(session Session) (fields []arrow.Field, warnings []st
 		}
 		warnings = append(warnings, each.of(columns...))
 	}
-	skipped, err := session.skipConstraints(l.unenforced...)
+	skipped, err := session.skipConstraints(l.withKey(textsOf(l.key)).unenforced...)
 	return fields, append(warnings, skipped...), err
 }
 

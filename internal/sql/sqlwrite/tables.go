@@ -100,10 +100,11 @@ func (s *Service) find(ctx context.Context, session Session, table tableName) (*
 	return s.table(ctx, full)
 }
 
-// index is CREATE INDEX, which only warns unless it is UNIQUE. It would change no result, and pandas sends it between creating a table and filling it.
+// index is CREATE INDEX, which only warns unless it is UNIQUE beyond the key. It would change no result, and pandas sends it between creating a table and filling it.
 type index struct {
 	table    tableName
 	isUnique bool
+	columns  []name // nil unless it has only plain ones
 }
 
 func parseIndex(p *parser, isUnique bool) index {
@@ -115,6 +116,10 @@ func parseIndex(p *parser, isUnique bool) index {
 	p.expect("on")
 	p.take("only")
 	i := index{table: p.tableName(), isUnique: isUnique}
+	if p.take("using") {
+		p.name()
+	}
+	i.columns = p.plainColumns()
 	p.skipRest()
 	return i
 }
@@ -124,7 +129,7 @@ func (i index) run(ctx context.Context, s *Service, session Session) error {
 	if err != nil {
 		return err
 	}
-	if i.isUnique {
+	if i.isUnique && !impliesUnique(t.Options.PrimaryKey, i.columns) {
 		skipped, err := session.skipConstraints("UNIQUE")
 		if err != nil {
 			return err
