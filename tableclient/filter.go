@@ -17,6 +17,15 @@ import (
 // Of a primary-key table it counts the current rows.
 func (c *Client) Count(ctx context.Context, name, filter string) (int64, error) {
 	var counted protocol.Counted
+	if filter != "" {
+		described, err := c.described(ctx, flightrpc.ActionDescribeTable, protocol.Named{Name: name})
+		if err != nil {
+			return 0, err
+		}
+		if filter, err = described.TextTypes.Corrected(filter); err != nil {
+			return 0, err
+		}
+	}
 	body := flightrpc.CountRows{Name: name, Filter: filter}
 	_, err := c.action(ctx, flightrpc.ActionCountRows, body, &counted)
 	return counted.Rows, err

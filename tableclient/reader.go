@@ -104,6 +104,9 @@ func (c *Client) Read(ctx context.Context, name string, options ReadOptions) (*R
 	if err := refuseOutdated(ctx, described.ReadWarnings); err != nil {
 		return nil, err
 	}
+	if options.Filter, err = described.TextTypes.Corrected(options.Filter); err != nil {
+		return nil, err
+	}
 	s, err := newScanner(ctx, c, described.Table, options)
 	if err != nil {
 		return nil, err

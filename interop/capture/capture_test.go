@@ -81,6 +81,11 @@ func TestDeclaredTypesAndRulesHoldAsInARealPostgreSQLOrAreRefused(t *testing.T) 
 	run(t, withNewestDuckDB("postgres/declared.py"))
 }
 
+func TestEnumsAndNumbersHaveTheResultsOfARealPostgreSQLInEveryInterfaceAndView(t *testing.T) {
+	t.Parallel()
+	run(t, python("", "postgres/emulated.py"))
+}
+
 func TestViewsLakesAndChangelogsFollowChangesAsInARealPostgreSQL(t *testing.T) {
 	t.Parallel()
 	run(t, python("", "postgres/followers.py"))

@@ -10,6 +10,7 @@ from unittest import mock
 import pyarrow as pa
 
 from tidemark._client.connection import Description
+from tidemark._client.errors import Error
 from tidemark._engine.plainviews import PlainView
 from tidemark._server.views import plain, task
 from tidemark._server.views.inherit import former_columns
@@ -193,6 +194,36 @@ class CorrectedCalls(unittest.TestCase):
                 plan, _ = task._plan(own.session, database, lambda name: (sources(MONEY)[name], mock.Mock()), given)
             self.assertEqual(("corrects_calls" not in plan["dialect"], "replace" not in plan["query"], warn.called), (is_kept,) * 3)
             self.assertFalse(plan.get("unlike_former"))
+
+
+class StaleViews(unittest.TestCase):
+    """Reviews the plans of release 0.11.0."""
+
+    def review(self, written: str, dialect: dict[str, Any], labels: list[str]) -> dict[str, Any]:
+        kind = {"name": "enum", "advice": "", "keeps_equality": True, "spelling": ".*", "labels": labels, "emulated": bool(labels)}
+        source = dataclasses.replace(sources(MONEY)["s.t"], text_types={"name": kind})
+        database = mock.Mock(list_tables=lambda: ["s.t"], list_views=lambda _: {}, open_table=lambda _: (source, None))
+        request = {"op": "review", "query": written, "dialect": dialect, "program": dataclasses.asdict(program(written, MONEY))}
+        table = Table(source.schema, [], text_types=source.text_types)
+        with translator({}, "") as own, mock.patch.object(task, "_describe", return_value=table):
+            return task.answer(own.session.cursor, database, request)[0]
+
+    def test_only_a_view_whose_rows_would_change_is_stale(self) -> None:
+        strict = ON | {"corrects_calls": True, "strict": True}
+        for value, dialect, is_stale in (
+            ("name > 'a'", {}, True),
+            ("name = 'a'", {}, False),
+            ("n::text::json ->> 'a'", strict, True),
+            ("n::text::json ->> 'a'", strict | {"earlier_digits": True}, False),
+            ("n::text::json ->> 'a'", {}, False),
+            ("amount::text", strict, False),
+        ):
+            lineage = self.review(f"select {value} as x from s.t", dialect, ["bc", "a"])
+            self.assertEqual((lineage.get("stale", False), bool(lineage["caveats"]), lineage["checked_values"]), (is_stale, is_stale, True), value)
+
+    def test_the_review_waits_for_the_labels_of_an_enum_that_is_ordered(self) -> None:
+        self.assertRaisesRegex(Error, "is not known", self.review, "select max(name) as x from s.t", {}, [])
+        self.assertNotIn("stale", self.review("select name from s.t", {}, []))
 
 
 class Orders(unittest.TestCase):

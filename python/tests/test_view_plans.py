@@ -38,7 +38,7 @@ SHOPS = pa.schema([("shop", pa.int64()), ("region", pa.string())])
 TABLES = {"s.orders": Table(FACTS, ["id"]), "default.log": Table(FACTS, []), "s.shops": Table(SHOPS, ["shop"])}
 # Another log, and a view of shop and n.
 STAGED = pa.schema({"shop": pa.int32(), "n": pa.int64(), "_count": pa.int64(), "_key": pa.int64(), "_copy": pa.int64()})
-TABLES |= {"s.visits": Table(FACTS, []), "s.staged": Table(STAGED, ["_key", "_copy"], hidden=["_count", "_key", "_copy"])}
+TABLES |= {"s.visits": Table(FACTS, []), "s.staged": Table(STAGED, ["_key", "_copy"], hidden_columns=["_count", "_key", "_copy"])}
 START = dt.datetime(2026, 1, 31, 23, 58, tzinfo=dt.UTC)
 
 # Each query, with its plan for the primary-key table and for the log.
@@ -246,7 +246,7 @@ class Rig:
         query = self.query
         for name, model in self.sources.items():
             short = name.partition(".")[2]
-            cursor.register("given", model.table().drop_columns(list(TABLES[name].hidden)))
+            cursor.register("given", model.table().drop_columns(list(TABLES[name].hidden_columns)))
             cursor.execute(f"CREATE TEMP TABLE {short} AS FROM given").fetchall()
             query = query.replace(name, short)
         return comparable(cursor.sql(query).to_arrow_table())

@@ -55,6 +55,7 @@ func (s *Service) Feeds(view *meta.State, t *tablecatalog.Table) []tableservice.
 	}
 	var columns tableservice.FedColumns
 	columns.TextTypes = state.live().Shape.textTypes()
+	columns.Unscaled = state.live().Shape.unscaledColumns()
 	columns.Hidden = state.live().Shape.addedKeyColumns()
 	return []tableservice.Feed{{Problems: problemsNow, Lag: lag, Columns: columns, IsCapture: true}}
 }

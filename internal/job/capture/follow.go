@@ -175,7 +175,10 @@ func (f *follower) takeRow(ctx context.Context, t *table, r *mapping, row *pgsou
 		f.rounds.add(t, *c)
 	}
 	if len(row.New) > 0 {
-		t.noteLabels(r, row.New, f.position.current.Xid)
+		hasNewLabel := t.noteLabels(r, row.New, f.position.current.Xid)
+		if hasNewLabel {
+			f.timers.checkSoon()
+		}
 	}
 	for i := range changes[:n] {
 		if err := f.repairs.noteChange(ctx, t, f.position.current.Xid, &changes[i]); err != nil {

@@ -2,8 +2,10 @@ package capture
 
 import (
 	"context"
+	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/job/capture/pgsource"
+	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
 // A new label of an enum changes no row. But the catalog does not show whether it had another name at first, under which the stream may
@@ -12,9 +14,33 @@ import (
 // sentLabels has, by enum and label, the oldest transaction that has sent it since the last check of the catalog.
 type sentLabels map[uint32]map[string]uint32
 
-func (t *table) noteLabels(r *mapping, values []pgsource.Value, xid uint32) {
+// noteLabels reports whether a label is new to the capture. SQL cannot order that one until the catalog is checked.
+func (t *table) noteLabels(r *mapping, values []pgsource.Value, xid uint32) (hasNew bool) {
 	for _, f := range r.enums {
-		f.enums.VisitLabels(values[r.positions[f.field]].Text, func(enum uint32, label []byte) { t.noteLabel(enum, label, xid) })
+		f.enums.VisitLabels(values[r.positions[f.field]].Text, func(enum uint32, label []byte) {
+			_, isKnown := t.Shape.Source.Labels[enum][string(label)]
+			hasNew = hasNew || !isKnown
+			t.noteLabel(enum, label, xid)
+		})
+	}
+	return hasNew
+}
+
+// maxLabelBytes bounds the labels in the record of one table.
+const maxLabelBytes = 32 << 10
+
+// limitLabels leaves out the labels that are not to be saved: the longer lists, and all while a node of release 0.11.0 may take the capture over.
+func limitLabels(catalog *pgsource.Catalog, level meta.Level) {
+	for _, source := range catalog.Tables {
+		left := maxLabelBytes
+		for i, c := range source.Columns {
+			size := len(strings.Join(c.Labels, `","`))
+			if size > left || level < meta.LevelRelease0120 {
+				source.Columns[i].Labels = nil
+				continue
+			}
+			left -= size
+		}
 	}
 }
 

@@ -49,6 +49,20 @@ func (s *shape) hasOpenNumber(name string) bool {
 	return slices.ContainsFunc(s.Source.Columns, func(c pgsource.Column) bool { return c.Name == name && s.isOpenNumber(c) })
 }
 
+// unscaledColumns returns [flightrpc.SQLColumns.Unscaled]. s may be nil.
+func (s *shape) unscaledColumns() map[string]bool {
+	if s == nil {
+		return nil
+	}
+	unscaled := map[string]bool{}
+	for _, c := range s.columns() {
+		if c.Type.Kind == pgvalue.Decimal {
+			unscaled[c.Name] = s.hasOpenNumber(c.Name)
+		}
+	}
+	return unscaled
+}
+
 // numberType returns the type for an open number. One that the table has as text stays so, since its readers rely on that.
 func (h history) numberType(source *pgsource.Table, c pgsource.Column) pgvalue.Type {
 	if before := h.stored; before != nil {

@@ -21,7 +21,7 @@ func (s *shape) textTypes() texttype.Columns {
 			name += "[]"
 		}
 		if t, differs := texttype.Of(name, c.Collation); differs {
-			types[c.Name] = t
+			types[c.Name] = t.WithLabels(c.Labels)
 		}
 	}
 	return types

@@ -91,6 +91,7 @@ func (w *catalogWatcher) followCatalog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	limitLabels(catalog, w.o.Meta.View().Level())
 	err = w.takeCatalog(ctx, catalog)
 	w.isMidChange = err != nil
 	return err

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
@@ -32,10 +33,26 @@ type columnLineage struct {
 	// TextTypes has, by source and column, the declared types and collations for which a query was translated. It is not in the program,
 	// since a worker of release 0.10.0 refuses one with a new field.
 	TextTypes map[string]map[string]string `json:"text_types,omitempty"`
+	// HasCheckedValues says that the plan was made, or checked, by a release that compares enums and prints numbers as PostgreSQL does,
+	// which is 0.12.0 or later. IsStale says that the check has found a difference, so the view is rebuilt.
+	HasCheckedValues bool `json:"checked_values,omitempty"`
+	IsStale          bool `json:"stale,omitempty"`
 }
 
-func (d *definition) needsReview() bool {
-	return d.Planned.Lineage == nil || !d.Planned.Lineage.IsCompared
+// limitTo leaves out what is not written at a level of the metadata. l may be nil.
+func (l *columnLineage) limitTo(level meta.Level) {
+	if l != nil && level < meta.LevelRelease0120 {
+		l.HasCheckedValues = false
+		l.IsStale = false
+	}
+}
+
+// isStale reports whether a new plan would compute other rows.
+func (d *definition) isStale() bool { return d.Planned.Lineage != nil && d.Planned.Lineage.IsStale }
+
+func (d *definition) needsReview(level meta.Level) bool {
+	l := d.Planned.Lineage
+	return l == nil || !l.IsCompared || (!l.HasCheckedValues && level >= meta.LevelRelease0120)
 }
 
 // fedColumns hides the columns that the query does not have.
@@ -98,13 +115,13 @@ func (ds *definitions) hiddenColumns(name string) (hidden []string) {
 // awaitsReview reports whether a table is a view without a complete lineage. That of its readers depends on it.
 func (ds *definitions) awaitsReview(name string) bool {
 	_, d, err := ds.lookUp(name)
-	return err == nil && d.needsReview()
+	return err == nil && d.needsReview(ds.o.Meta.View().Level())
 }
 
 // review adds the lineage to the plan of an earlier release. Another worker then replaces this one.
 // A failure must not stop the view, whose rounds report the same causes with their remedies.
 func (w *worker) review(ctx context.Context) {
-	if !w.def.needsReview() || time.Now().Before(w.nextReview) {
+	if !w.def.needsReview(w.o.Meta.View().Level()) || time.Now().Before(w.nextReview) {
 		return
 	}
 	t, err := w.o.Catalog.ByID(w.def.table)
@@ -119,6 +136,11 @@ func (w *worker) review(ctx context.Context) {
 		return w.sql.run(w.o.AsCreator(ctx, d.Creator), reviewing, &d.Planned.Lineage, &output{})
 	})
 	if err == nil {
+		if former := w.def.Planned.Lineage; former != nil { // these tell what the plan was made for
+			d.Planned.Lineage.TextTypes = former.TextTypes
+			d.Planned.Lineage.ReadsHidden = former.ReadsHidden
+		}
+		d.Planned.Lineage.limitTo(w.o.Meta.View().Level())
 		change := d.store()
 		change.Expect(t)
 		err = w.o.Commit(ctx, change)

@@ -219,6 +219,7 @@ func (sw *sqlWorkers) plan(ctx context.Context, name string, d *definition) (*ar
 	if err := sw.run(ctx, planning, &answer, &out); err != nil {
 		return nil, err
 	}
+	answer.Lineage.limitTo(sw.definitions.o.Meta.View().Level())
 	if len(answer.Query) > maxRewrittenBytes {
 		return nil, invalid("the query has %d bytes with PostgreSQL's meaning, the limit is %d", len(answer.Query), maxRewrittenBytes)
 	}

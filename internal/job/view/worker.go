@@ -175,6 +175,9 @@ func (w *worker) attempt(ctx context.Context, p *pace, mayClaim bool) error {
 	if !isReady || w.isReplaced || w.isHandingOver(s) {
 		return nil
 	}
+	if w.def.isStale() && !s.last.Outlives && t.Lifecycle.Phase == tablecatalog.Ordinary { // otherwise its readers get a warning
+		return w.rebuild(ctx, s, "an earlier release gave some of its values another meaning than PostgreSQL", w.def.NullKeys)
+	}
 	if !inherits && !s.step().isDue {
 		w.completeAt = w.o.Now()
 		p.open = openPositions(s.sources)

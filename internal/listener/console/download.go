@@ -81,7 +81,11 @@ func (r *request) downloadTable() (any, error) {
 			return d.Send(rows)
 		}))
 	}
-	plan, err := r.node.Tables.Plans.Plan(r.ctx, r.name, r.selection())
+	selection, err := r.selection()
+	if err != nil {
+		return nil, err
+	}
+	plan, err := r.node.Tables.Plans.Plan(r.ctx, r.name, selection)
 	if err != nil || isCheck {
 		return object{}, err
 	}

@@ -63,17 +63,19 @@ func (g *grid) add(rows arrow.RecordBatch) {
 	}
 }
 
-func (r *request) selection() flightrpc.Selection {
-	return flightrpc.Selection{Columns: r.query["column"], Changes: r.query.Get("changes") == "true", Filter: r.query.Get("filter")}
+func (r *request) selection() (flightrpc.Selection, error) {
+	corrected, err := r.node.Tables.Feeds.CorrectFilter(r.ctx, flightrpc.TableFilter{Named: protocol.Named{Name: r.name}, Filter: r.query.Get("filter")})
+	return flightrpc.Selection{Columns: r.query["column"], Changes: r.query.Get("changes") == "true", Filter: corrected.Filter}, err
 }
 
 func (r *request) getRows() (any, error) {
 	t, err := r.describeTable(r.name)
 	from, fromErr := r.number("from", -1, math.MaxInt64/2)
-	if err := cmp.Or(err, fromErr); err != nil {
+	selection, filterErr := r.selection()
+	if err := cmp.Or(err, fromErr, filterErr); err != nil {
 		return nil, err
 	}
-	g, selection := &grid{Rows: [][]*string{}, From: max(from, 0), skip: max(from, 0)}, r.selection()
+	g := &grid{Rows: [][]*string{}, From: max(from, 0), skip: max(from, 0)}
 	ctx, warnings := warning.Collect(r.ctx)
 	if err := r.node.Tables.Feeds.CheckRead(ctx, t.Name, selection.Columns, selection.Filter); err != nil {
 		return nil, err

@@ -10,8 +10,9 @@ import (
 )
 
 // arrayParser reads an array of one dimension, in braces.
-func arrayParser(t arrow.ListLikeType, zone *time.Location) Parser {
-	parse := NewParser(t.ElemField(), zone)
+func arrayParser(column arrow.Field, zone *time.Location) Parser {
+	t := column.Type.(arrow.ListLikeType)
+	parse := NewParser(elementOf(column, t), zone)
 	if arrow.IsNested(t.Elem().ID()) {
 		parse = jsonParser(t.Elem())
 	}

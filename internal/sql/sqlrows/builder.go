@@ -1,5 +1,5 @@
 // Package sqlrows makes rows of the values of INSERT and COPY FROM, which are texts or in the binary format. Each gets the meaning that it has in
-// PostgreSQL, or is refused. Only floats are rounded. Errors about the input are of type [*pgtypes.Error].
+// PostgreSQL, or is refused. Only floats and the columns of [Rounding] are rounded. Errors about the input are of type [*pgtypes.Error].
 package sqlrows
 
 import (

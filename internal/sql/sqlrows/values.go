@@ -56,9 +56,9 @@ func NewParser(column arrow.Field, zone *time.Location) Parser {
 	case *arrow.DurationType:
 		return trimmed(durationParser(t))
 	case arrow.DecimalType, *arrow.Float16Type:
-		return trimmed(asPrintedOr(t, fixedParser(t, arrowtext.Style{Decimal: '.'}, isNumber)))
+		return trimmed(withRounding(column, asPrintedOr(t, fixedParser(t, arrowtext.Style{Decimal: '.'}, isNumber))))
 	case *arrow.ListType, *arrow.LargeListType, *arrow.FixedSizeListType:
-		return trimmed(arrayParser(t.(arrow.ListLikeType), zone))
+		return trimmed(arrayParser(column, zone))
 	}
 	if arrow.IsInteger(column.Type.ID()) {
 		return trimmed(integerParser(column.Type))

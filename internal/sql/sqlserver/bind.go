@@ -63,7 +63,7 @@ func (b *binder) add(values arrow.RecordBatch) error {
 	if len(b.query.Bound) > filter.MaxBytes {
 		return invalid("the filter has %d bytes with its parameters, the limit is %d", len(b.query.Bound), filter.MaxBytes)
 	}
-	if st.MayDifferInDuckDB(st.table, bound) {
+	if st.mayDifferInWorker(bound) {
 		return b.keep(values)
 	}
 	return nil

@@ -120,14 +120,23 @@ func (st *statement) comparesJSON(c filter.Comparison) bool {
 	return false
 }
 
-// keyWarnings returns the warnings for the columns of a key that have another type in PostgreSQL.
-func (s *Selection) keyWarnings(key arrow.RecordBatch) (warnings []string) {
+// NeedsWorkerForKey reports whether the statement is a lookup, and PostgreSQL would also find other spellings of the key.
+func (s *Selection) NeedsWorkerForKey(key arrow.RecordBatch) bool {
+	return s.IsLookup() && s.statement.textTypes.NeedWorker(s.keyComparisons(key)...)
+}
+
+func (s *Selection) keyWarnings(key arrow.RecordBatch) []string {
+	return s.statement.textTypes.Warnings(s.keyComparisons(key)...)
+}
+
+// keyComparisons has one for each column of a key that has another type in PostgreSQL.
+func (s *Selection) keyComparisons(key arrow.RecordBatch) (comparisons []filter.Comparison) {
 	for i, column := range key.Columns() {
 		if _, isText := s.statement.textTypes[key.ColumnName(i)]; isText {
-			warnings = append(warnings, s.statement.textTypes.Warnings(filter.Comparison{Column: key.ColumnName(i), Constant: column.ValueStr(0)})...)
+			comparisons = append(comparisons, filter.Comparison{Column: key.ColumnName(i), Constant: column.ValueStr(0)})
 		}
 	}
-	return warnings
+	return comparisons
 }
 
 // Scans reports whether the result may have many rows.
@@ -181,7 +190,7 @@ func (st *statement) withValues(values arrow.RecordBatch) (_ *filter.Expr, ok bo
 		return nil, true
 	}
 	bound, err := st.where.Bind(values, 0)
-	if err != nil || st.MayDifferInDuckDB(st.table, bound) || len(bound.String()) > filter.MaxBytes {
+	if err != nil || st.mayDifferInWorker(bound) || len(bound.String()) > filter.MaxBytes {
 		return nil, false
 	}
 	return bound, true

@@ -77,10 +77,18 @@ func (s *Server) check(ctx context.Context, parsed *sqlquery.Statement, q Query)
 	if err := st.resolve(ctx); err != nil {
 		return nil, &needsWorker{reason: err}, nil
 	}
-	if q.Parameters != nil || st.MayDifferInDuckDB(st.table, st.where) {
+	if q.Parameters != nil || st.mayDifferInWorker(st.where) {
 		return st, &needsWorker{}, nil
 	}
 	return st, nil, nil
+}
+
+// mayDifferInWorker reports whether a worker may select other rows than a filter, which is nil or the statement's with any values.
+func (st *statement) mayDifferInWorker(where *filter.Expr) bool {
+	if st.MayDifferInDuckDB(st.table, where) {
+		return true
+	}
+	return where != nil && len(st.textTypes) > 0 && st.textTypes.NeedWorker(where.Comparisons()...)
 }
 
 // resolve checks the select list and the filter against the table.

@@ -43,7 +43,7 @@ func (b *binding) Select(ctx context.Context) (sqlserver.Result, error) {
 		return sqlserver.Result{}, err
 	}
 	row := s.row(b.values)
-	if row == nil || (c.settings.values[postgresSemantics] == "on" && s.MayDifferInPostgres(row)) {
+	if row == nil || s.NeedsWorkerForKey(row) || (c.settings.values[postgresSemantics] == "on" && s.MayDifferInPostgres(row)) {
 		return sqlserver.Result{}, nil
 	}
 	s.ReadNewestRows(c.settings.values["whole_transactions"] != "on")

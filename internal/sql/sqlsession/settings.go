@@ -141,8 +141,7 @@ func (s *settings) with(name, value string) (_ *settings, err error) {
 	changed := *s
 	switch {
 	case name == "timezone":
-		changed.zone, err = parseZone(value)
-		value = changed.zone.String()
+		changed.zone, value, err = parseZone(value)
 	case name == "search_path":
 		changed.searchPath, err = parseSearchPath(value)
 	case name == "statement_timeout":
@@ -164,29 +163,6 @@ func (s *settings) with(name, value string) (_ *settings, err error) {
 	changed.values = maps.Clone(s.values)
 	changed.values[name] = value
 	return &changed, nil
-}
-
-// Offsets are hours east of Greenwich if they stand alone, and west after a name, as in POSIX.
-var zoneOffset = regexp.MustCompile(`^(?i)(UTC|GMT)?([+-]?\d{1,2})(?::00)?$`)
-
-// parseZone returns a zone whose name DuckDB knows too.
-func parseZone(text string) (*time.Location, error) {
-	name := text
-	if parts := zoneOffset.FindStringSubmatch(text); parts != nil {
-		hours, _ := strconv.Atoi(parts[2]) // it has matched
-		if parts[1] == "" && !strings.Contains(text, ":") {
-			hours = -hours
-		}
-		name = "Etc/GMT" + strings.Replace("+"+strconv.Itoa(hours), "+-", "-", 1)
-	}
-	if slices.Contains([]string{"utc", "gmt", "z", "etc/utc", "etc/gmt+0"}, strings.ToLower(name)) {
-		return time.UTC, nil
-	}
-	zone, err := time.LoadLocation(name)
-	if err != nil || name == "" || name == "Local" {
-		return time.UTC, Errorf("22023", "invalid time zone %.100q: use a name such as Europe/Berlin, or whole hours", text)
-	}
-	return zone, nil
 }
 
 func parseSearchPath(text string) (path []string, _ error) {
@@ -289,14 +265,15 @@ func (c *Session) set(t tokens) error {
 
 // setZoneInterval reads an offset east of Greenwich, as in '+02:00' HOUR TO MINUTE.
 func (c *Session) setZoneInterval(t tokens, isLocal bool) error {
-	hours := strings.TrimSuffix(t.Next().Value(), ":00")
+	offset := t.Next().Value()
 	if !t.Take("hour", "to", "minute") {
 		t.Take("hour")
 	}
-	if _, err := strconv.Atoi(hours); err != nil || len(t) > 0 {
-		return Errorf("22023", "the interval of a time zone must be whole hours, such as '+02:00'; or use a name such as Asia/Kolkata")
+	east, isOffset := parseOffset(offset)
+	if !isOffset || len(t) > 0 {
+		return Errorf("22023", "the interval of a time zone must be hours and minutes, such as '+05:30'; or use a name such as Asia/Kolkata")
 	}
-	return c.change("timezone", hours, isLocal)
+	return c.change("timezone", posixName(east), isLocal)
 }
 
 // change sets a value for the session, or if isLocal until the end of the transaction.

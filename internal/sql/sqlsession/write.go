@@ -83,6 +83,7 @@ func (c *Session) writeSession(ctx context.Context) sqlwrite.Session {
 	session.Zone = c.settings.zone
 	session.Types = &c.types
 	session.Notice = c.notice
+	session.RoundsNumbers = c.settings.values[postgresSemantics] == "on"
 	session.SkipsConstraints = c.settings.values[skipConstraints] == "on"
 	return session
 }

@@ -57,7 +57,7 @@ func parseAlteration(p *parser) (a alteration) {
 	if a.options.hasOthers {
 		p.fail(errAlteration)
 	}
-	if a.options.changesRowTTL() && (a.added.key != nil || a.added.unenforced != nil || a.changesColumns()) {
+	if a.options.changesRowTTL() && (a.added.key != nil || a.added.unenforced != nil || a.added.unique != nil || a.changesColumns()) {
 		p.fail(unsupported("change the row TTL in a statement of its own"))
 	}
 	if a.added.key != nil && a.changesColumns() {

@@ -55,6 +55,7 @@ func (cw *constantWrite) changeByKey(ctx context.Context, a *Attempt, session Se
 		return nil, err
 	}
 	defer w.close()
+	columns = session.assigned(columns, cw.byKey.conditionColumns())
 	c := &keyedChange{byKey: cw.byKey, write: w, assignedColumns: assigned, states: map[string]*keyState{}}
 	given, err := c.survey(func(visit func(arrow.RecordBatch) error) error { return cw.eachGiven(a, t, columns, sets, visit) })
 	if err != nil {

@@ -160,6 +160,7 @@ func (cw *constantWrite) insert(ctx context.Context, a *Attempt, session Session
 	if err := s.checkWritable(t); err != nil {
 		return 0, err
 	}
+	columns = session.assigned(columns, 0)
 	hasSeveral := false
 	last, err := cw.convert(columns, a.now, sets, func(arrow.RecordBatch) error {
 		hasSeveral = true

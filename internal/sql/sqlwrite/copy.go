@@ -46,6 +46,7 @@ func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64
 	if err != nil {
 		return 0, err
 	}
+	columns = session.assigned(columns, 0)
 	newBuilder := sqlrows.NewBuilder
 	if c.IsBinary {
 		newBuilder = sqlrows.NewBinaryBuilder

@@ -3,6 +3,7 @@ package sqlwrite
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -26,10 +27,20 @@ type Session struct {
 	Types *UserTypes
 	// SkipsConstraints accepts the rules that tables do not keep, such as UNIQUE, with a warning.
 	SkipsConstraints bool
+	// RoundsNumbers rounds a number for a column with a declared scale, as PostgreSQL does, where it would otherwise be refused.
+	RoundsNumbers bool
 	// Notice, unless it is nil, is told what IF EXISTS or IF NOT EXISTS has skipped.
 	Notice func(string)
 	// Admit returns when some rows may be stored.
 	Admit func(context.Context, arrow.RecordBatch) error
+}
+
+// assigned returns the columns as package sqlrows is to read their values. The first few are compared, so those are never rounded.
+func (s Session) assigned(columns []arrow.Field, compared int) []arrow.Field {
+	if !s.RoundsNumbers || compared > len(columns) {
+		return columns
+	}
+	return slices.Concat(columns[:compared], sqlrows.Rounding(columns[compared:]))
 }
 
 func (s Session) skip(format string, args ...any) {

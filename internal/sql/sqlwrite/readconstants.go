@@ -2,12 +2,10 @@ package sqlwrite
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -32,6 +30,8 @@ type Constants struct {
 	// Zone is the time zone of the times without an offset.
 	Zone       string `json:"zone"`
 	IsPostgres bool   `json:"is_postgres"`
+	// RoundsNumbers is [Session.RoundsNumbers].
+	RoundsNumbers bool `json:"rounds"`
 }
 
 // ConstantParameter is a [pgtypes.Value] as a worker has got it.
@@ -83,11 +83,13 @@ func (c Constants) read(all []arrow.Field) (arrow.RecordBatch, error) {
 	if err != nil {
 		return nil, err
 	}
-	zone, err := time.LoadLocation(c.Zone)
+	zone, err := (&arrow.TimestampType{TimeZone: c.Zone}).GetZone() // which also takes an offset
 	if err != nil && slices.ContainsFunc(columns, hasTimestamps) {
 		return nil, invalidAs("22023", "the server does not know the time zone %.50q; use a name such as Europe/Berlin", c.Zone)
 	}
-	zone = cmp.Or(zone, time.UTC)
+	if c.RoundsNumbers {
+		columns = sqlrows.Rounding(columns)
+	}
 	for i := range columns {
 		columns[i].Nullable = true
 	}

@@ -63,7 +63,7 @@ func (c typeCreation) run(ctx context.Context, _ *Service, session Session) erro
 		return invalidAs("54000", "a connection declares at most %d types, with names of %d bytes and %d bytes of labels in all",
 			maxUserTypes, maxTypeNameBytes, maxLabelBytes)
 	}
-	skipped, err := session.skipConstraints(c.definition.unenforced...)
+	skipped, err := session.skipConstraints(c.definition.withKey(nil).unenforced...)
 	if err != nil {
 		return err
 	}

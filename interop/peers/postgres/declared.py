@@ -5,12 +5,13 @@ Each must have PostgreSQL's rows or its SQLSTATE, unless it is listed as refused
 
 import sys
 import unittest
+from decimal import Decimal
 from typing import Any, ClassVar
 
 import psycopg
 import tidemark
 from peers.capture.rig import Postgres, Tidemark, hold_port, shared
-from peers.postgres.dialect import connect
+from peers.postgres.dialect import ZONE, connect
 
 NOT_SUPPORTED, NOT_SERIALIZABLE = "0A000", "40001"
 
@@ -94,18 +95,19 @@ class Declared(unittest.TestCase):
                 f"select distinct name as n from {table} order by 1 desc",
                 f"select max(name), min(lower(name)), string_agg(distinct name, ',' order by name) from {table}",
             )
-            self.refused(*(f"select {value} from {table}" for value in ("max(u)", "max(ip)", "greatest(name, 'A')", "u >= 'medium'")))
-            self.refused(f"select id from {table} where u >= 'medium'", f"select id from {table} order by u")
+            self.refused(*(f"select {value} from {table}" for value in ("max(ip)", "greatest(name, 'A')")))
+            self.same(f"select max(u) from {table}", f"select id from {table} where u >= 'medium'", f"select id from {table} order by u")
         self.same("create table documents (doc jsonb)")
         self.refused("select count(*) from documents where doc = '{}'")
         self.assertRaisesRegex(tidemark.Error, "is not JSON", self.server.db.write, "documents", [{"doc": "{a"}])
-        self.refused("create view worst as select max(u) from tickets", "delete from tickets where u < 'medium'")
+        self.same("create view worst as select max(u) from tickets", "table worst", "delete from copied where u < 'medium' returning id")
+        self.assertEqual(self.server.db.sql("update copied set id = 9 where u > 'medium' returning id").fetchall(), [(9,)])
         self.same("create materialized view last as select u, max(name) as name from tickets group by u", "select name from last order by 1")
         for kind in "table", "view":
             self.same(f"create {kind} {kind}_labels as select name || '!' as label from tickets", f"select label from {kind}_labels order by 1")
         self.ours.execute("set postgres_semantics = off")
-        self.ours.execute("create view as_text as select max(u) from tickets")
-        self.assertEqual(outcome(connect(self.port), "table as_text"), [("low",)])
+        self.ours.execute("create view as_text as select max(ip) from tickets")
+        self.assertEqual(outcome(connect(self.port), "table as_text"), [("10.0.0.9",)])
 
     def test_padding_counts_nowhere_beside_other_text(self) -> None:
         self.same(
@@ -141,7 +143,7 @@ class Declared(unittest.TestCase):
             self.same(f"create table moods{at} as {query}")
             self.same(*(f"insert into moods{at} values ({row})" for row in ("'meh', '', ''", "'ok', 'abcd', ''", "'ok', '', 'abc'", "'sad', 'abc', 'a '")))
             self.same(f"select * from moods{at} where c = 'a' order by v")
-            self.refused(f"select max(m) from moods{at}")
+            self.same(f"select max(m) from moods{at}")
         self.same("create table names as select v from moods", "insert into names values ('abcd')")
         self.same("create table longer as select v from moods union all select 'abcd'", "insert into longer values ('abcde')")
         self.assertEqual(outcome(self.ours, "insert into moods values ('ok', 'ab    ', '')"), "22001")  # PostgreSQL cuts the spaces
@@ -191,6 +193,76 @@ class Declared(unittest.TestCase):
             "select * from amounts order by id",
         )
         self.same("copy amounts (id, n) from stdin", copied="3\t3000000000\n")
+
+    def test_every_insert_and_copy_rounds_for_a_declared_scale(self) -> None:
+        self.same("create table prices (id numeric(4, 1) primary key, price numeric(9, 2), list numeric(4, 1)[])", "insert into prices values (0, 19.99, null)")
+        values = ["1.005", "-1.005", "'1.004999'", "5e-3", "-0.001", "1.005::float8", "0.1::float8 + 0.2", "2.675::real", "2.01 / 2", "9999999.995", "1e20::float8"]
+        for at, value in enumerate(values):
+            self.same(
+                f"insert into prices (id, price) values ({at}.14, {value})",
+                f"insert into prices (id, price) values ({at}.24, {value}) returning id, price",
+                f"insert into prices (id, price) select {at}.34, {value}",
+                f"update prices set price = {value} where id = 0",
+                "select * from prices order by id",
+            )
+        self.same(
+            "insert into prices (id, price) select 90, price * 1.19 from prices where id = 0.1",
+            "insert into prices (id, price) select 91, avg(n) from (values (1), (2), (2)) v(n)",
+            "insert into prices (id, price) select 92, (n - 1000000000000) / 2 + 500000000000 - 500000000000 from (values (1000000000002.01)) v(n)",
+            "insert into prices (id, list) values (93, '{1.25,NULL}'), (94, array[0.05])",
+            "insert into prices (id, list) select 95, array[price] from prices where id = 0.1",
+            "update prices set price = 7 where id = 0.14",
+            "delete from prices where id = 0.24",
+            "insert into prices (id) values (0.11)",
+        )
+        self.same("copy prices from stdin", copied="96.04\t1.005\t{1.25}\n")
+        for db in self.ours, self.theirs:
+            db.execute("insert into prices (id, price) values (97, $1)", [0.1 + 0.2])
+            db.execute("insert into prices (id, price) values (98, $1) on conflict do nothing", [1.005])
+            db.execute("insert into prices (id, price) values ($1, $2 / 2.0)", ["98.5", Decimal("2.01")])
+            with db.cursor().copy("copy prices (id, price) from stdin (format binary)") as copy:
+                copy.set_types(["numeric", "numeric"])
+                copy.write_row([Decimal(99), Decimal("1.005")])
+        self.same("select * from prices order by id", "create table unscaled (n numeric)")
+        self.assertEqual(outcome(self.ours, "insert into unscaled values (0.0000000001)"), "22003")  # which PostgreSQL would keep
+
+    def test_zero_and_negative_zero_stay_apart(self) -> None:
+        self.same("create table zeros (id int primary key, a float8, b float8, c real[], d real[])", "insert into zeros (id) values (1), (2)")
+        for statement in (
+            """merge into zeros using (values (1), (3)) s(id) on zeros.id = s.id when matched then update set a = '0', b = '-0', c = '{-0}', d = '{0}'
+                when not matched then insert (id, a, b) values (3, '-0', '0')""",
+            "merge into zeros using (values (1), (2)) s(id) on zeros.id = s.id when matched and s.id = 1 then update set a = '-0' when matched then update set a = '0'",
+            "update zeros set a = '-0', b = '0' where id > 1",
+            "insert into zeros (id, a, b) values (3, '0', '-0'), (4, '-0', '0') on conflict (id) do update set a = '0', b = '-0' returning a::text, b::text",
+        ):
+            self.same(statement, "select id, a::text, b::text, c[1]::text, d[1]::text from zeros order by id")
+
+    def test_a_subquery_may_lock_its_rows(self) -> None:
+        self.same("create table jobs (id int primary key, state text)", "insert into jobs values (1, 'new'), (2, 'new'), (3, 'new')")
+        first = "select id from jobs where state = 'new' order by id limit 1 for update skip locked"
+        self.same(
+            f"update jobs set state = substring('taken' from 1 for 4) where id = ({first}) returning id, state",
+            f"with next as ({first}) delete from jobs using next where jobs.id = next.id returning jobs.id",
+            "select * from (select id from jobs j where id > 1 for no key update of j nowait) x for share",
+        )
+
+    def test_a_zone_may_have_any_minutes(self) -> None:
+        self.same("create table moments (id int, at timestamptz)")
+        for at, zone in enumerate(["'GMT-05:30'", "'UTC+3:30'", "'+05:45'", "5.5", "-3", "interval '-09:30' hour to minute", "'GMT-05:00'"]):
+            self.same(f"set time zone {zone}", f"insert into moments values ({at}, '2026-01-01 12:00')")
+            self.same(f"insert into moments values ({at}, '2026-01-02') returning at::text", f"create table moments{at} as select * from moments")
+            self.same(f"select at, at::text, date_trunc('day', at) from moments{at} order by id, 1", f"select count(*) from moments{at} where at < '2026-01-01 12:00'")
+        self.same("set time zone 'GMT-05:30'", "show timezone", f"set time zone '{ZONE}'")
+
+    def test_a_unique_with_all_columns_of_the_key_is_enforced(self) -> None:
+        self.same(
+            "create table one (a int primary key unique, b int, constraint both_ unique (b, a))",
+            "create table two (a int, b int, unique nulls not distinct (a, b) deferrable, primary key (b, a))",
+            "alter table one add constraint again unique (a)",
+            "create unique index on two using btree (a, b)",
+            "insert into one values (1, 1), (1, 2)",
+        )
+        self.refused("create table three (a int unique, b int, primary key (a, b))", "alter table one add unique (b)", "create unique index on one (abs(a))")
 
     def test_a_division_by_zero_fails(self) -> None:
         self.same("create table parts (a int, b int, x float8)", "insert into parts values (1, 0, 0), (null, 0, 0), (4, 2, 2)")

@@ -333,14 +333,15 @@ class Generated(unittest.TestCase):
         found = self.outcomes("ordinary", "on", [ordinary_query(r) for _ in range(COUNT)])
         self.assertEqual(found[ERROR] + found[REFUSED], [])
 
-    def test_python_filters_and_new_views_warn_of_a_captured_type_too(self) -> None:
+    def test_python_filters_and_new_views_warn_of_a_type_that_is_not_emulated(self) -> None:
         server = self.servers["oldest"][0]
-        self.assertIn("has the type enum", server.run("read", "shop_oldest.orders", "--where", "urgency > 'low' and id = 1"))
-        self.assertIn("has the type enum", server.run("view", "create", "top", "select max(urgency) from shop_oldest.orders", "--dry-run"))
-        for country, count in ("NO", 0), ("N", 1):
+        column = f"c{list(TYPES).index('inet')}"
+        self.assertIn("has the type inet", server.run("read", "shop_oldest.kinds", "--where", f"{column} > '9' and id = 1"))
+        self.assertIn("has the type inet", server.run("view", "create", "top", f"select max({column}) from shop_oldest.kinds", "--dry-run"))
+        for address, count in ("9.0.0.1", 0), ("9.0.0.1/32", 1):
             with warnings.catch_warnings(record=True) as caught:
                 warnings.simplefilter("always")
-                server.db.sql("select name from shop_oldest.customers where country = ?", [country]).fetchall()
+                server.db.sql(f"select id from shop_oldest.kinds where {column} = ?", [address]).fetchall()
             self.assertEqual(len(caught), count)
 
 

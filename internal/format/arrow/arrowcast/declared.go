@@ -51,6 +51,15 @@ func DeclaredType(f arrow.Field) (name, locale string) {
 	return name, locale
 }
 
+// DeclaredLabels returns the labels of an enum in their order, or nil.
+func DeclaredLabels(f arrow.Field) (labels []string) {
+	if encoded, isEnum := f.Metadata.GetValue(labelsKey); isEnum {
+		labels = []string{}
+		_ = json.Unmarshal([]byte(encoded), &labels) // without labels, it takes no value
+	}
+	return labels
+}
+
 // MaxLength is the largest N of varchar(N) and char(N), as in PostgreSQL.
 const MaxLength = 10 << 20
 
@@ -79,11 +88,9 @@ func textRules(schema *arrow.Schema) (rules []*textRule) {
 
 func ruleOf(f arrow.Field) *textRule {
 	name, _ := DeclaredType(f)
-	if encoded, isEnum := f.Metadata.GetValue(labelsKey); isEnum {
-		rule := &textRule{typeName: name, labels: []string{}}
-		_ = json.Unmarshal([]byte(encoded), &rule.labels) // without labels, it takes no value
-		slices.Sort(rule.labels)
-		return rule
+	if labels := DeclaredLabels(f); labels != nil {
+		slices.Sort(labels)
+		return &textRule{typeName: name, labels: labels}
 	}
 	if name == "json" {
 		return &textRule{typeName: name}

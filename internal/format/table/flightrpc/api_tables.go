@@ -17,6 +17,15 @@ type CountRows struct {
 	Selection
 }
 
+// ActionCorrectFilter takes and returns [TableFilter]. A read compares the stored texts, so a client first corrects the filter of its user.
+const ActionCorrectFilter = "correct_filter"
+
+// TableFilter is a filter for a table.
+type TableFilter struct {
+	protocol.Named
+	Filter string `json:"filter"`
+}
+
 // ActionCaptureOffsets takes [OnTables] and returns [CaptureOffsets].
 const ActionCaptureOffsets = "capture_offsets"
 

@@ -17,6 +17,9 @@ type SQLColumns struct {
 	Quotients []string `json:"quotient_columns,omitempty"`
 	// Retyped are the columns of a view from before release 0.9.0 that would now get PostgreSQL's kind of number, which is another.
 	Retyped []string `json:"retyped_columns,omitempty"`
+	// Unscaled says of the decimals of a captured table whether their source is a numeric without a scale. For other tables, SQL
+	// assumes that of decimal(38, 9).
+	Unscaled map[string]bool `json:"unscaled_columns,omitempty"`
 	// TextTypes has the text columns that have another type or a collation in the source of a capture, or in CREATE TABLE.
 	TextTypes texttype.Columns `json:"text_types,omitempty"`
 }

@@ -1,5 +1,5 @@
-// Package texttype says how a type of PostgreSQL compares if a table has its values as text, and warns of filters that may therefore
-// select other rows than in the source. The Python package applies the same facts to SQL.
+// Package texttype says how a type of PostgreSQL compares if a table has its values as text. It corrects the filters that would therefore
+// select other rows than in the source, or warns of them. The Python package applies the same facts to SQL.
 package texttype
 
 import (
@@ -33,6 +33,10 @@ type Type struct {
 	// digits and the letters from a to z one by one and in that order, so that many texts sort as their bytes do.
 	Locale         string `json:"locale,omitempty"`
 	IsAlphabetical bool   `json:"alphabetical,omitempty"`
+	// IsEmulated says that SQL compares the values as PostgreSQL does, and so does a filter from [Columns.Corrected].
+	IsEmulated bool `json:"emulated,omitempty"`
+	// Labels are those of an enum, in their order. They are nil if they are not known.
+	Labels []string `json:"labels,omitempty"`
 	// Advice says how to compare the values in SQL.
 	Advice string `json:"advice"`
 }
@@ -49,9 +53,9 @@ var alphabetical = regexp.MustCompile(`^(und|en|de|es|fr|it|nl|pt)([-_][A-Z]{2})
 
 var known = map[string]Type{
 	"text":     {KeepsOrder: true, KeepsEquality: true, Spelling: `(?s).*`},
-	Enum:       {KeepsEquality: true, Spelling: `(?s).*`, Advice: "list the labels with IN, or rank them with CASE"},
+	Enum:       {KeepsEquality: true, Spelling: `(?s).*`, Advice: "list the labels with IN, or cast it to text"},
 	"uuid":     {KeepsOrder: true, KeepsEquality: true, Spelling: `[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`, Advice: "cast it to uuid"},
-	"citext":   {IgnoresCase: true, Advice: "compare lower() of it"},
+	"citext":   {IgnoresCase: true, Advice: "compare lower() of it, or cast it to text"},
 	"bpchar":   {IsPadded: true, Advice: "compare rtrim() of it"},
 	"interval": {Advice: "cast it to interval"},
 	"numeric":  {Advice: "cast it to a decimal type"},
@@ -82,10 +86,11 @@ func Of(name string, collation Collation) (_ Type, differs bool) {
 		t.Spelling = "(?s).{" + strings.TrimSuffix(length, ")") + "}"
 	}
 	t.Name = name
+	t.IsEmulated = slices.Contains([]string{"citext", "interval", "uuid"}, name) || strings.HasPrefix(name, "char(")
 	switch {
 	case collation.IsNondeterministic:
 		t = Type{Name: name + " with a nondeterministic collation", IgnoresCase: true, IsPadded: t.IsPadded, Advice: "compare lower() of it, or add COLLATE"}
-	case t.KeepsOrder:
+	case t.KeepsOrder, name == "citext":
 		t.Locale = collation.Locale
 		t.IsAlphabetical = alphabetical.MatchString(t.Locale)
 	}
@@ -93,6 +98,15 @@ func Of(name string, collation Collation) (_ Type, differs bool) {
 		t.Advice = "cast it to a type that compares as you need, or to text"
 	}
 	return t, true
+}
+
+// WithLabels returns an enum whose order is known, unless there are no labels. Any other type stays as it is.
+func (t Type) WithLabels(labels []string) Type {
+	if t.Name == Enum && len(labels) > 0 {
+		t.Labels = labels
+		t.IsEmulated = true
+	}
+	return t
 }
 
 // spellings has the compiled expressions, of which there is one for each known type and length.
@@ -128,7 +142,7 @@ func DeclaredIn(schema *arrow.Schema) (all Columns) {
 		if all == nil {
 			all = Columns{}
 		}
-		all[f.Name] = t
+		all[f.Name] = t.WithLabels(arrowcast.DeclaredLabels(f))
 	}
 	return all
 }

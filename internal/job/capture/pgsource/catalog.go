@@ -110,6 +110,8 @@ type Column struct {
 	Type pgvalue.Type `json:"type,omitzero"`
 	// TypeName names its type, or that of its elements, without domains and as package texttype takes it. Releases before 0.8.0 lack it.
 	TypeName string `json:"type_name,omitempty"`
+	// Labels are those of that type in their order, if it is an enum. Releases before 0.12.0 lack them.
+	Labels []string `json:"labels,omitempty"`
 	// Collation is zero if its values sort by their bytes, or have no collation. Releases before 0.8.0 lack it.
 	Collation texttype.Collation `json:"collation,omitzero"`
 	// IsNumeric is set for the type numeric and its domains.
@@ -281,6 +283,7 @@ SELECT json_build_object(
 	'parts', (SELECT json_agg(part::int8 ORDER BY number) FROM (SELECT atttypid, attnum FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped
 		UNION ALL SELECT rngsubtype, 0 FROM pg_range WHERE t.oid IN (rngtypid, rngmultitypid)) parts (part, number)),
 	'labels', (SELECT json_object_agg(enumlabel, xmin::text::int8) FROM pg_enum WHERE enumtypid = t.oid),
+	'ordered', (SELECT json_agg(enumlabel ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid),
 	'texts', CASE
 		WHEN t.typtype = 'e' THEN (SELECT json_agg(concat(oid, ' ', xmin) ORDER BY oid) FROM pg_enum WHERE enumtypid = t.oid)
 		WHEN t.typtype = 'c' THEN (SELECT json_build_array(concat(t.oid, ' ', array_agg(attnum ORDER BY attnum)))

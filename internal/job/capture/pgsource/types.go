@@ -24,6 +24,8 @@ type pgType struct {
 	// Texts are the definitions on which the text of its values depends.
 	Texts  []string
 	Labels map[string]uint32
+	// Ordered has the labels of an enum in their order.
+	Ordered []string
 }
 
 // name returns a [Column.TypeName].
@@ -55,12 +57,14 @@ func (all types) resolve(t *Table) error {
 		base, modifier := all.withoutDomains(c.TypeOID, c.Modifier)
 		c.Type = pgvalue.Of(base.OID, modifier)
 		c.TypeName = base.name(modifier)
+		c.Labels = base.Ordered
 		c.Enums = all.enumsOf(base.OID)
 		c.IsNumeric = base.OID == pgvalue.NumericOID
 		if base.Element != 0 {
 			element, modifier := all.withoutDomains(base.Element, modifier)
 			c.Type = pgvalue.Of(element.OID, modifier)
 			c.TypeName = element.name(modifier)
+			c.Labels = element.Ordered
 			c.Type.Delimiter = (all[base.Element].Delimiter + ",")[0]
 		}
 		if slices.Contains(t.Key, c.Number) {

@@ -1,6 +1,7 @@
 package tableservice
 
 import (
+	"context"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
@@ -39,6 +40,23 @@ func (s *Feeds) SQLColumns(name string) flightrpc.SQLColumns {
 		}
 	}
 	return own.SQLColumns
+}
+
+// CorrectFilter is [texttype.Columns.Corrected] for a table. It needs the right to describe that.
+func (s *Feeds) CorrectFilter(ctx context.Context, body flightrpc.TableFilter) (flightrpc.TableFilter, error) {
+	if err := s.access.authorize(ctx, flightrpc.ActionDescribeTable, body.Name); err != nil {
+		return body, err
+	}
+	release, err := s.filters.Reserve(ctx, body.Filter)
+	if err != nil {
+		return body, err
+	}
+	defer release()
+	body.Filter, err = s.SQLColumns(body.Name).TextTypes.Corrected(body.Filter)
+	if err != nil {
+		return body, Errorf(Invalid, "%v", err)
+	}
+	return body, nil
 }
 
 // fedColumns relies on a view or a capture being the only job that fills its table.

@@ -100,6 +100,7 @@ class Description:
     hidden_columns: Sequence[str] = ()  # those of a view or a capture that SQL shows only where they are named
     quotient_columns: Sequence[str] = ()  # those of a view that are floats only because its query divides
     retyped_columns: Sequence[str] = ()  # those of an earlier release's view that a new one would give another kind of number
+    unscaled_columns: Document = field(default_factory=dict)  # says of a captured decimal whether its source has no scale
     duckdb_types: Document = field(default_factory=dict)  # of the columns of a plain view, since Arrow does not tell all apart
     text_types: Document = field(default_factory=dict)  # of the text columns that have another type or a collation in PostgreSQL
 
@@ -107,6 +108,10 @@ class Description:
     def identity(self) -> str:
         """Differs for a table or topic that was created again. A topic that is read with a schema has the same."""
         return str(self.id) if self.id else f"{self.path[1].partition('@')[0]}:{self.topic_id}"
+
+    @property
+    def has_emulated_types(self) -> bool:
+        return any(kind.get("emulated") for kind in self.text_types.values())
 
     @property
     def path(self) -> list[str]:
@@ -420,6 +425,7 @@ class Connection:
             topic_id=table.get("topic_id", ""),
             hidden_columns=table.get("hidden_columns", ()),
             retyped_columns=table.get("retyped_columns", ()),
+            unscaled_columns=table.get("unscaled_columns", {}),
             quotient_columns=table.get("quotient_columns", ()),
             text_types=table.get("text_types", {}),
             lineage=table.get("lineage", 0),

@@ -25,7 +25,7 @@ from .keys import key_reader, lookup, warn_of_read
 from .options import check_options, encode_create_options, encode_options
 from .progress import Progress, is_interactive
 from .rebuild import Rebuild, RebuildCheck
-from .scan import names_of, table_source
+from .scan import corrected_filter, names_of, table_source
 from .views import Views
 from .warnings import warn
 from .write import Writer, WriterPool
@@ -247,8 +247,10 @@ class Database:
         start is "earliest", "latest" or the position of an earlier follower.
         timeout ends the iteration after so many seconds without a row.
         """
-        selection = {"columns": None if columns is None else names_of(columns), "filter": where}
         table = self._describe(name)
+        if where and table.has_emulated_types:
+            where = corrected_filter(self._connection, table.name, where)
+        selection = {"columns": None if columns is None else names_of(columns), "filter": where}
         if table.omitted_buckets:
             table = self._connection.describe_whole(name)
         if not self._connection.stale_reads:

@@ -47,6 +47,12 @@ class Source:
     widened: frozenset[str] = frozenset()  # stored in narrower types, to which the server would round a filter's values
     quiet: bool = False  # its reads neither warn nor refuse an outdated table, since their statement does
     inspectors: Sequence[Callable[[pa.RecordBatch], None]] = ()  # are shown each batch that DuckDB gets
+    has_emulated_types: bool = False  # so a user's filter needs `corrected_filter`
+
+
+def corrected_filter(connection: Connection, name: str, filter: str) -> str:
+    """Returns a filter of the stored texts that compares enums and their like as PostgreSQL does."""
+    return str(connection.action("correct_filter", name=name, filter=filter)["filter"])
 
 
 def table_source(connection: Connection, table: Description, selection: Document, progress: bool) -> Source:
@@ -54,7 +60,8 @@ def table_source(connection: Connection, table: Description, selection: Document
     schema = table.schema
     if selection.get("changes"):
         schema = schema.append(pa.field("_change", pa.string(), nullable=False))
-    return Source(connection, table.name, schema, None, selection, progress, bool(table.primary_key), described=schema)
+    source = Source(connection, table.name, schema, None, selection, progress, bool(table.primary_key), described=schema)
+    return replace(source, has_emulated_types=table.has_emulated_types)
 
 
 def names_of(columns: Sequence[str]) -> list[str]:

@@ -13,7 +13,7 @@ from pyarrow import fs
 from . import pandasframes, polarsframes
 from .connection import Document
 from .pushdown import both, check_parentheses, translate
-from .scan import Scan, Source, select
+from .scan import Scan, Source, corrected_filter, select
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -41,6 +41,11 @@ class Table(ds.FileSystemDataset):
     def where(self, filter: str) -> Table:
         """Returns the rows that also match a filter, such as "month = 3 and carrier in ('UA', 'AA')"."""
         check_parentheses(filter)
+        if self._source.has_emulated_types:
+            filter = corrected_filter(self._source.connection, self.name, filter)
+        return self._matching(filter)
+
+    def _matching(self, filter: str) -> Table:
         return Table(replace(self._source, where=both(self._source.where, filter)), self.options)
 
     def select(self, *columns: str) -> Table:
@@ -57,7 +62,7 @@ class Table(ds.FileSystemDataset):
             return self.where(expression)
         pushdown = translate(expression)
         if pushdown.complete and pushdown.where is not None:
-            return self.where(pushdown.where)
+            return self._matching(pushdown.where)
         before = self._source.local
         return Table(replace(self._source, local=expression if before is None else before & expression), self.options)
 

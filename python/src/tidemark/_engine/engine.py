@@ -423,7 +423,8 @@ class Engine:
         check_constants(statement, [source.schema for _, source in opened], parameters, self.reads_postgres)
         blocked = self._refuse_outdated(cursor, found.statements, [each for each in opened if not change or each[0].name != change.name])
         described = [table for table, _ in opened]
-        text = for_columns(text, found.statements, described, parameters, self.search_path, prepared.collations, found.views)
+        tables_of_frames = {name: change.name if change and name == ROWS else "" for name in found.frames}
+        text = for_columns(text, found.statements, described, parameters, self.search_path, prepared.collations, found.views, tables_of_frames)
         text = with_constraints(text, described, self.search_path)
         prepared.collations.check_unscanned(cursor)
         try:

@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -23,6 +24,10 @@ TABLE_FUNCTIONS = ("unnest", "range", "generate_series", "json_each", "json_tree
 """Those that read nothing but their arguments."""
 
 QUERY_NODES = ("SELECT_NODE", "SET_OPERATION_NODE", "CTE_NODE", "RECURSIVE_CTE_NODE")
+CHECKED_VALUES = "checked_values"
+"""Marks the views that release 0.12.0 or a later one has translated or planned. Earlier ones gave numbers other digits."""
+
+_PRINTS_NUMBERS = re.compile(r"(?i)[-#]>|\|\||json|text|char|concat|format|quote_literal")
 MAX_DEPTH = 32
 _MAX_COPIES = 256  # each view of a chain could double their number
 
@@ -57,6 +62,9 @@ class PlainView:
 
     def fits(self, sources: Mapping[str, Description]) -> bool:
         """Reports whether the view was translated for the types of some sources. Releases before 0.9.0 did not record those."""
+        may_print_numbers = self.columns.get("dialect") and _PRINTS_NUMBERS.search(self.document["written"])
+        if may_print_numbers and CHECKED_VALUES not in self.columns:
+            return False
         return "digest" in self.columns and self.columns["digest"] == types_digest(sources, self.columns["read"])
 
     def description(self) -> Description:

@@ -7,7 +7,9 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields
 from itertools import chain
-from typing import Any
+from typing import Any, Protocol
+
+import pyarrow as pa
 
 from tidemark._client.connection import Document
 from tidemark._engine.syntax.lineage import Lineage, Source, Stored
@@ -22,6 +24,7 @@ _EQUATING = {"nullif", "@>", "<@", "&&", *(f"{prefix}_{name}" for prefix in ("li
 _GROUPING = {"mode", "histogram", "approx_count_distinct", "list_distinct", "array_distinct"}
 _MATCHING = re.compile(r"!?~~|(not_)?like_escape|regexp_.*|strpos|replace|split_part|translate")  # citext has its own
 _SAME_WITH_PADDING = re.compile(r"!?~~\*?|(not_)?i?like_escape|regexp_(matches|full_match)|r?trim|count|concat|array_length")
+_UUID = re.compile("-?".join(["([0-9a-f]{4})"] * 8))
 _VALUE_TYPES = {"UUID", "INTERVAL"}  # beside which DuckDB converts a text, or fails
 
 
@@ -37,6 +40,19 @@ class TextType:
     padded: bool = False
     locale: str = ""
     alphabetical: bool = False
+    emulated: bool = False  # the package emulation compares it as PostgreSQL does
+    labels: tuple[str, ...] = ()  # of an enum, in their order, if the server knows them
+    is_list: bool = False  # of such values
+
+    def fits(self, origins: Iterable[Source]) -> bool:
+        """Reports whether the constants among some origins can have the type. Otherwise, as in coalesce(status, 'none'), all are text."""
+        texts = [each.text for each in origins if isinstance(each, Node) and each.text is not None]
+        if self.name == "uuid":
+            return all(map(as_uuid, texts))
+        return not self.labels or set(texts).issubset(self.labels)
+
+    def is_same_type(self, other: TextType) -> bool:
+        return (self.name, self.labels) == (other.name, other.labels)
 
     def warning(self) -> str:
         return (
@@ -51,14 +67,36 @@ class TextType:
         )
 
 
-def text_types(tables: Mapping[str, Mapping[str, Document]]) -> dict[Stored, TextType]:
-    """Takes the server's documents by table and column. A later server may add fields."""
+def as_uuid(text: str) -> str | None:
+    """Returns the spelling in which PostgreSQL prints a UUID, or None if the text is none."""
+    digits = _UUID.fullmatch(text.lower()[1:-1] if text.startswith("{") and text.endswith("}") else text.lower())
+    return "{}{}-{}-{}-{}-{}{}{}".format(*digits.groups()) if digits else None
+
+
+class TypedTable(Protocol):
+    """A table or a view, as the server describes it."""
+
+    @property
+    def schema(self) -> pa.Schema: ...
+
+    @property
+    def text_types(self) -> Document: ...
+
+    @property
+    def hidden_columns(self) -> Sequence[str]: ...
+
+
+def text_types(tables: Mapping[str, TypedTable]) -> dict[Stored, TextType]:
+    """Takes tables by their full names. A later server may add fields to its documents."""
     known = {each.name for each in fields(TextType)}
-    return {
-        Stored(table, column): TextType(column, **{key: value for key, value in told.items() if key in known})
-        for table, columns in tables.items()
-        for column, told in columns.items()
-    }
+    types = {}
+    for name, table in tables.items():
+        for column in table.schema if table.text_types else ():
+            if told := table.text_types.get(column.name):
+                told = {key: value for key, value in told.items() if key in known}
+                told |= {"labels": tuple(told.get("labels", ())), "is_list": pa.types.is_nested(column.type)}
+                types[Stored(name, column.name)] = TextType(column.name, **told)
+    return types
 
 
 def named_warnings(types: Mapping[Stored, TextType], statements: Sequence[Statement]) -> list[str]:
@@ -97,6 +135,9 @@ class TextComparisons:
         self._parameters = parameters
 
     def warnings(self) -> list[str]:
+        return sorted(each.warning() for each in self.misread_types())
+
+    def misread_types(self) -> set[TextType]:
         found: set[TextType] = set()
         for node in self._lineage.tree.nodes if self._types else ():
             ordered = [*range_operands(self._lineage, node), *sorted_values(self._lineage, node)]
@@ -105,7 +146,7 @@ class TextComparisons:
             for one, other in self._compared(node):
                 found.update(each for each in self._types_of(one) if not self._is_same_beside(each, other))
             found.update(self._misread(node))
-        return sorted(each.warning() for each in found)
+        return found
 
     def keys(self, node: Node) -> Iterator[Sequence[Source]]:
         """Yields the sources of each value that a node compares, groups or sorts."""
@@ -115,8 +156,12 @@ class TextComparisons:
             yield sorted_values(self._lineage, node)
 
     def _types_of(self, sources: Iterable[Source]) -> list[TextType]:
-        origins = self._lineage.origins(sources)
-        return self._stored_types(origins) + [each for each in self._stored_types(self._documents(origins)) if each.name == "jsonb"]
+        found = []
+        for source in sources:
+            origins = self._lineage.origins([source])
+            found += [each for each in self._stored_types(origins) if each.fits(origins)]
+            found += [each for each in self._stored_types(self._documents(origins)) if each.name == "jsonb"]
+        return found
 
     def _stored_types(self, origins: Iterable[Source]) -> list[TextType]:
         return [self._types[each] for each in origins if isinstance(each, Stored) and each in self._types]

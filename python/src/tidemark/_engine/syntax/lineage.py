@@ -34,8 +34,9 @@ class Output:
 class Lineage:
     """What it cannot resolve has no sources. The tree's queries must keep their columns while it is used."""
 
-    def __init__(self, tree: Tree, tables: Mapping[str, Sequence[str]], search_path: Sequence[str] = ()) -> None:
-        """tables has the names of the columns of each, by its full name."""
+    def __init__(self, tree: Tree, tables: Mapping[str, Sequence[str]], search_path: Sequence[str] = (), frames: Mapping[str, str] | None = None) -> None:
+        """tables has the names of the columns of each, by its full name. frames has that name for those that stand for a table."""
+        self._frames = frames or {}
         self.tree = tree
         self._tables = tables
         self._full_names = {name.lower(): name for name in tables}
@@ -46,6 +47,8 @@ class Lineage:
         """Returns the full name of the table that a part of FROM is, or nothing."""
         if item.type != "BASE_TABLE" or self.named_query(item):
             return ""
+        if not item.schema_name and item.table_name in self._frames:
+            return self._frames[item.table_name]
         databases = [each.lower() for each in ([item.schema_name] if item.schema_name else self._search_path)]
         if "main" in databases:
             databases.append("default")
@@ -110,7 +113,9 @@ class Lineage:
             parts = [each for each in query.from_table.joined()[0] if alias_of(each) == item.relation_name.lower()]
         excluded = set(map(str.lower, item["exclude_list"]))
         replaced = {each["key"].lower(): [each["value"]] for each in item["replace_list"]}
-        columns = (each for part in parts for each in self.outputs(part) if each.name not in excluded)
+        qualified = {(each["table"].lower(), each["column"].lower()) for each in item["qualified_exclude_list"]}
+        left_out = {id(each) for part in query.from_table.joined()[0] if qualified for each in self.outputs(part) if (alias_of(part), each.name) in qualified}
+        columns = (each for part in parts for each in self.outputs(part) if each.name not in excluded and id(each) not in left_out)
         return [Output(each.name, replaced.get(each.name, each.sources)) for each in columns]
 
     def referred(self, reference: Node) -> list[Source]:

@@ -12,6 +12,7 @@ import pyarrow as pa
 
 from tidemark._client.connection import Description
 from tidemark._client.quoting import quote_name, quote_text
+from tidemark._engine.types import MAX_DIGITS
 
 _INTEGERS = {f"{sign}{size}" for sign in ("", "u") for size in ("tinyint", "smallint", "integer", "bigint", "hugeint")}
 _NUMBERS = {*_INTEGERS, "decimal", "float", "double"}
@@ -36,8 +37,26 @@ def text_columns_of(names: Sequence[str], known: Sequence[TextColumn]) -> list[T
     return [by_name.get(name.lower(), TextColumn()) for name in names]
 
 
-def assigned(value: str, given: Any, source: TextColumn, table: Description, column: pa.Field) -> str:
-    """Is `for_column`, but a char(n) loses its padding in a column of other text."""
+def has_declared_scale(kind: pa.DataType) -> bool:
+    """A numeric without a precision is stored as decimal(38, 9), but PostgreSQL would keep all its digits."""
+    return pa.types.is_decimal(kind) and 0 <= kind.scale <= kind.precision <= MAX_DIGITS and (kind.precision, kind.scale) != (38, 9)
+
+
+def _rounded(value: str, given: Any, column: pa.DataType) -> str | None:
+    """Returns None unless PostgreSQL may round a number for a column. Of a float it first keeps only the digits that are certain."""
+    if given.id == "list" and pa.types.is_list(column):
+        element = _rounded("element", given.children[0][1], column.value_type)
+        return element and f"[{element} FOR element IN {value}]"
+    if not has_declared_scale(column) or given.id not in ("decimal", "float", "double"):
+        return None
+    number = {"double": f"printf('%.15g', {value})", "float": f"printf('%.6g', {value})"}.get(given.id, value)
+    return f"CAST({number} AS DECIMAL({column.precision}, {column.scale}))"
+
+
+def assigned(value: str, given: Any, source: TextColumn, table: Description, column: pa.Field, rounds: bool) -> str:
+    """Is `for_column`, but a char(n) loses its padding in a column of other text. rounds gives a number its column's declared scale."""
+    if rounds and (rounded := _rounded(value, given, column.type)):
+        return rounded
     if source.is_padded and not table.text_types.get(column.name, {}).get("padded"):
         value = {"VARCHAR": f"rtrim({value}, ' ')", "VARCHAR[]": f"[rtrim(element, ' ') FOR element IN {value}]"}.get(str(given), value)
     return for_column(value, given, column)

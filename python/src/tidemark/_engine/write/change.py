@@ -63,6 +63,7 @@ class Change:
         rounds: bool,
     ) -> None:
         self._table, self._source = opened
+        self._rounds = rounds
         # The offsets from which the table's rows must be unchanged.
         self._read_at: list[Document] = self._source.connection.action("begin_change", name=self._source.name).get("read_at", [])
         schema = readable_schema(self._table.schema)
@@ -91,7 +92,7 @@ class Change:
         sources = text_columns_of(relation.columns, self.text_columns)
         for at, column in enumerate(query.outputs.values()):
             if column is not None:
-                values[at] = assigned(values[at], relation.types[at], sources[at], table, column)
+                values[at] = assigned(values[at], relation.types[at], sources[at], table, column, self._rounds)
         values[0] += "::INTEGER"
         named = (f"{value} AS {quote_name(name)}" for value, name in zip(values, relation.columns, strict=True))
         request: Document = {

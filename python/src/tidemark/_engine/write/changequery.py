@@ -18,6 +18,7 @@ from tidemark._engine.syntax.clauses import MATCHED, MERGE, NEW, NOTHING, UNMATC
 from tidemark._engine.syntax.statement import Statement
 from tidemark._engine.syntax.target import DELETE, INSERT
 
+from .casts import has_declared_scale
 from .defaults import missing_defaults
 from .insert import field_of
 
@@ -25,17 +26,11 @@ TARGET = "tidemark:target"  # the named query for the table's rows and their pos
 END_MARK = "BOOLEAN[][][]"  # the type of a column after those that an INSERT names
 
 _VOLATILE = {"random", "uuid", "uuidv4", "uuidv7", "gen_random_uuid", "clock_timestamp"}
-_COMPUTING = {"+", "*", "/", "("}
 _PARAMETER = re.compile(r"\$\w+")
 
 
 def _own(name: str) -> str:
     return quote_name(f"tidemark:{name}")
-
-
-def _has_declared_scale(kind: pa.DataType) -> bool:
-    """A numeric without a precision is stored as decimal(38, 9), but PostgreSQL would keep all its digits."""
-    return pa.types.is_decimal(kind) and (kind.precision, kind.scale) != (38, 9)
 
 
 _ACTION, _OLD_ACTION, _IS_NEW, _HAS_SOURCE, _END = map(_own, ("action", "old_action", "is_new", "has_source", "end"))
@@ -46,7 +41,7 @@ class ChangeQuery:
     def __init__(self, found: Clauses, table: Description, types: dict[str, str], types_parameters: bool, rounds: bool) -> None:
         """types has DuckDB's for each column. types_parameters casts a bare parameter to that of its column, which may round it.
 
-        rounds gives a computed decimal the scale of its column, as PostgreSQL does.
+        rounds gives a number the scale of its column, as PostgreSQL does.
         """
         self._rounds = rounds
         self._found = found
@@ -193,10 +188,11 @@ class ChangeQuery:
         for at, (column, value) in enumerate(zip(fields, [*clause.values, *defaults.values()], strict=True)):
             if self._types_parameters and _PARAMETER.fullmatch(value):
                 value = f"{value}::{self._types[column.name]}"
-            if self._rounds and _has_declared_scale(column.type) and not _COMPUTING.isdisjoint(Statement(value).words):
+            if self._rounds and has_declared_scale(column.type):
                 value = f"CAST(({value}\n) AS {self._types[column.name]})"
             if self._found.target.command != UPDATE:  # it must not fail on the rows of other actions
-                value = f"CASE WHEN {self._choice(clause.rows == NEW)} = {index} THEN ({value}\n) END"
+                # No action has the second number. Without it, DuckDB would merge two values that differ only as 0 and -0 do.
+                value = f"CASE WHEN {self._choice(clause.rows == NEW)} IN ({index}, {-2 - at}) THEN ({value}\n) END"
             values[column.name] = _own(f"{index}:{at}")
             (self._inserted if clause.rows == NEW else self._joined)[values[column.name]] = f"({value}\n)"
         if clause.action != INSERT:
@@ -240,9 +236,14 @@ class ChangeQuery:
         if self._condition:
             rows += f" WHERE ({self._condition}\n)"
         if self._source:  # a row is changed once, by any one of its matches
-            identity = (f"{self._alias}.{quote_name(name)}" for name in self._table.primary_key or POSITION)
+            identity = (self._as_key(f"{self._alias}.{quote_name(name)}", name) for name in self._table.primary_key or POSITION)
             rows += f" QUALIFY row_number() OVER (PARTITION BY {', '.join(identity)}) = 1"
         return rows
+
+    def _as_key(self, value: str, column: str) -> str:
+        """A table tells apart the spellings of a key that its type would find equal."""
+        kind = self._table.text_types.get(column)
+        return f"encode({value})" if kind and not kind.get("keeps_equality") else value
 
     def _merged_rows(self) -> str:
         """A second step computes the new rows, since their expressions see only the source."""

@@ -42,6 +42,7 @@ class Write:
         self._table = table
         self._reads_table = reads_table
         self.text_columns: Sequence[TextColumn] = ()
+        self.rounds = False  # numbers for the declared scale of their column
 
     def compute(self, run: Run, parameters: Any) -> tuple[Document, Rows]:
         """Returns the request to the server, and its rows. run gives the result of a query with parameters."""
@@ -92,7 +93,7 @@ class Write:
             raise InvalidError(f"the columns ({', '.join(names)}) name one twice")
         sources = text_columns_of(relation.columns, self.text_columns)
         columns = enumerate(zip(relation.types, sources, fields, strict=True), 1)
-        values = (f"{assigned(f'#{at}', kind, source, table, field)} AS {quote_name(field.name)}" for at, (kind, source, field) in columns)
+        values = (f"{assigned(f'#{at}', kind, source, table, field, self.rounds)} AS {quote_name(field.name)}" for at, (kind, source, field) in columns)
         # The server adds the constants, but does not know the statement's time zone.
         times = (f"{default_sql(field)} AS {quote_name(field.name)}" for field in table.schema if defaults_to_now(field) and field not in fields)
         return relation.project(", ".join([*values, *times]))

@@ -7,13 +7,14 @@ from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.tree import Tree, constant_text, is_untyped
 
 from . import functions
+from .constants import constant
 from .dialect import reads_catalog
 from .functions import unsupported
 from .session import Session
 
 _LIKES = {"~~": "LIKE", "!~~": "NOT LIKE", "~~*": "ILIKE", "!~~*": "NOT ILIKE"}
 _RESULT_TYPES = {"to_char": "VARCHAR", "to_date": "DATE", "to_timestamp": "TIMESTAMPTZ"}
-_SUPPLIED = (*_RESULT_TYPES, "format", "initcap", "json_agg", "jsonb_agg", "json_build_object", "jsonb_build_object")
+_SUPPLIED = (*_RESULT_TYPES, "format", "initcap", "json_agg", "jsonb_agg", "json_build_object", "jsonb_build_object", "width_bucket")
 
 
 def match_patterns(tree: Tree, session: Session) -> None:
@@ -69,12 +70,26 @@ def supply_functions(tree: Tree, session: Session) -> None:
                 _with_constant(tree, node, name, pattern, partial(functions.from_char, kind=_RESULT_TYPES[name]))
             case "initcap", [text]:
                 tree.replace(node, functions.INITCAP, text)
+            case "width_bucket", [_, _, _, _] | [_, _]:
+                _bucket(tree, node)
             case "json_agg" | "jsonb_agg", [_]:  # DuckDB's json_group_array takes no ORDER BY, FILTER or OVER
                 tree.rename(node, "list")
                 tree.replace(node, "to_json($1)", node)
                 session.supplied.append(("to_json", node.arguments))
             case "json_build_object" | "jsonb_build_object", _:
                 tree.rename(node, "json_object")
+
+
+def _bucket(tree: Tree, call: Node) -> None:
+    """A constant in quotes and a parameter need a type, since the template does not give them one."""
+    operands = call.arguments
+    for at, operand in enumerate(operands):
+        is_array = len(operands) == 2 and at == 1
+        if operand.text is not None:
+            tree.replace(operand, constant(operand.text, "DECIMAL[]" if is_array else "DECIMAL"))
+        elif is_untyped(operand) and operand.kind != "CAST":
+            tree.replace(operand, f"CAST($1 AS {'DOUBLE[]' if is_array else 'INTEGER' if at == 3 else 'DOUBLE'})", operand)
+    tree.replace(call, functions.WIDTH_BUCKET if len(operands) == 4 else functions.THRESHOLD_BUCKET, *operands)
 
 
 def bin_times(tree: Tree, session: Session) -> None:

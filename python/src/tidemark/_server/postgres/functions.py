@@ -36,6 +36,28 @@ def steps(first: str, *later: str) -> str:
     return f"{values}[1]"
 
 
+# The remainder makes the quotient of decimals exact. As in PostgreSQL, integers are divided as floats.
+WIDTH_BUCKET = steps(
+    "x := $1, low := $2, high := $3, count := CAST($4 AS INTEGER)",
+    """CASE WHEN @x IS NULL OR @low IS NULL OR @high IS NULL OR @count IS NULL THEN NULL
+        WHEN @count <= 0 THEN error('the count of width_bucket must be greater than zero')
+        WHEN isnan(CAST(@x AS DOUBLE)) OR NOT isfinite(CAST(@low AS DOUBLE) - @high) THEN error('width_bucket takes no NaN, and only finite bounds')
+        WHEN @low = @high THEN error('the bounds of width_bucket cannot be equal')
+        WHEN if(@low < @high, @x < @low, @x > @low) THEN 0
+        WHEN if(@low < @high, @x >= @high, @x <= @high) THEN @count + 1
+        WHEN starts_with(typeof(@x + @low + @high), 'DECIMAL')
+            THEN CAST(((@x - @low) * @count - (@x - @low) * @count % (@high - @low)) / (@high - @low) AS INTEGER) + 1
+        ELSE least(CAST(floor(@count * (CAST(@x AS DOUBLE) - @low) / (CAST(@high AS DOUBLE) - @low) + 1) AS INTEGER), @count) END""",
+)
+# Each threshold is put beside the value, since a lambda cannot use an argument.
+THRESHOLD_BUCKET = steps(
+    "x := $1, thresholds := $2",
+    f"""CASE WHEN list_count(@thresholds) < len(@thresholds) OR @thresholds <> list_sort(@thresholds)
+        THEN error('the thresholds of width_bucket must ascend, and cannot be null') WHEN @x IS NOT NULL AND @thresholds IS NOT NULL
+        THEN CAST(len(list_filter(list_zip(@thresholds, list_resize([@x], len(@thresholds), @x)), lambda {VARIABLE}: {VARIABLE}[1] <= {VARIABLE}[2])) AS INTEGER) END""",
+)
+
+
 def unsupported(message: str) -> InvalidError:
     return NotSupportedError(message)
 

@@ -13,6 +13,7 @@ from tidemark._engine.syntax.parser import VARIABLE
 from tidemark._engine.syntax.tree import Tree, constant_text, is_untyped
 
 from .constants import constant
+from .digits import mark_extraction
 from .functions import steps, unsupported
 from .parameters import NUMBERED
 from .session import Session
@@ -57,6 +58,7 @@ def index_scalars(tree: Tree, session: Session) -> None:
         function = "json_extract_string" if node.function == "->>" else "json_extract"
         session.arrows.remove(id(node))
         tree.replace(node, f"{function}({_SCALAR_IN_ARRAY}, $2)", value, key)
+        mark_extraction(node)
 
 
 def _operands(operator: Node) -> list[Node]:
@@ -83,7 +85,12 @@ def read_json(tree: Tree, session: Session) -> None:
         if node.function in _FUNCTIONS and len(node.arguments) == 1:
             tree.replace(node, _FUNCTIONS[node.function], *node.arguments)
         elif operators.get(node.function) in _OPERATORS:
-            _operator(tree, session, node, operators[node.function])
+            operator = operators[node.function]
+            _operator(tree, session, node, operator)
+            if operator.startswith("#"):
+                mark_extraction(node)
+        elif node.function in ("json_extract_path", "json_extract_path_text"):
+            mark_extraction(node)
         elif node.function == "->>" and len(node.arguments) == 2:
             _field(tree, node, "json_extract_string", *node.arguments)
         elif id(node) in session.arrows:
@@ -94,9 +101,12 @@ def _field(tree: Tree, node: Node, function: str, value: Node, key: Node) -> Non
     """DuckDB takes some keys for paths. Those that work as such still do, unless there is a field of that name."""
     text = constant_text(key) or ""
     if not text.startswith(("$", "/", "*")) or _DUCKDB_PATH.fullmatch(text):
+        mark_extraction(node)
         return
     field = f"{function}($1, {_pointer(text)})"
     tree.replace(node, f"coalesce({field}, {function}($1, $2))" if text.startswith("/") else field, value, key)
+    for call in node.arguments if text.startswith("/") else [node]:
+        mark_extraction(call)
 
 
 def _pointer(*keys: str) -> str:

@@ -72,15 +72,20 @@ def print_floats(tree: Tree, session: Session) -> None:
     """DuckDB writes the float 2026 as 2026.0. It matters because date_part gives floats, of which queries make labels and keys."""
     if not session.follows_postgres or session.objects.has_tables:
         return
-    values = [node.child for node in tree.nodes if is_cast_to_text(node)]
-    joining = ("||", "concat", "concat_ws", "quote_literal")
-    values += [each for node in tree.calls(*joining) for each in node.arguments if each.kind not in ("CONSTANT", "STAR")]
+    values = printed_values(tree)
     if not values or not _may_have_floats(tree, session):
         return
     type_of = tree.types(values)
     for value in {id(each): each for each in values if type_of(each) in ("FLOAT", "DOUBLE")}.values():
         without_zero = r"regexp_replace(CAST($1 AS VARCHAR), '\.0$', '')"
         tree.replace(value, FLOAT_TEXTS[type_of(value) or ""] if session.corrects_calls else without_zero, value)
+
+
+def printed_values(tree: Tree) -> list[Node]:
+    """Returns the expressions that become text."""
+    values = [node.child for node in tree.nodes if is_cast_to_text(node)]
+    joining = ("||", "concat", "concat_ws", "quote_literal")
+    return values + [each for node in tree.calls(*joining) for each in node.arguments if each.kind not in ("CONSTANT", "STAR")]
 
 
 def is_cast_to_text(node: Node) -> bool:

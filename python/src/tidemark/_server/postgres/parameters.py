@@ -4,12 +4,14 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from tidemark._engine.emulation.values import IS_TEXT
 from tidemark._engine.errors import ParseError
 from tidemark._engine.syntax.tree import Tree
 
 from .constants import constant
 
 NUMBERED = "parameters are written $1, $2 and so on"
+_VARCHAR = 1043  # its OID
 
 
 class Parameters:
@@ -42,6 +44,7 @@ class Parameters:
 
     def bind(self, tree: Tree) -> None:
         constants = []
+        texts = []
         uses = [node for node in tree.nodes if node.kind == "PARAMETER"]
         for node in sorted(uses, key=lambda use: use["query_location"]):
             text = self.next_use(node.identifier)
@@ -52,12 +55,16 @@ class Parameters:
                 self.inferred_fractions.add(id(node))
                 if re.fullmatch(r"\s*[+-]?\d{1,18}\s*", given["text"] or ""):
                     self.whole_numbers.add(id(node))
+            if given.get("oid") == _VARCHAR and not given.get("is_inferred"):  # as JDBC sends a string
+                texts.append(node)
             if text.startswith("$"):
                 tree.will_change(node)
                 node["identifier"] = text.removeprefix("$")
             else:
                 constants.append((node, text))
         tree.replace_each(constants)
+        for node in texts:
+            node[IS_TEXT] = True
 
 
 def number_of(name: str) -> str:

@@ -12,6 +12,7 @@ from .arrays import print_arrays, unnest_together
 from .calls import bin_times, expand_series, match_patterns, subtract_instants, supply_functions
 from .corrections import mark_written
 from .dialect import resolve_catalog
+from .digits import keep_json_digits, print_unscaled
 from .integers import divide_integers, refuse_zero_divisors
 from .jsonb import contain_json, index_scalars, read_json
 from .literals import read_arrays_and_bytes, type_constants
@@ -23,7 +24,7 @@ from .quotients import round_quotients, store_quotients, warn_of_retyped_columns
 from .rows import compare_rows
 from .rules import correct_calls, correct_typed_calls
 from .session import Session
-from .texttypes import compare_text_types
+from .texttypes import compare_text_types, convert_intervals
 
 Pass = Callable[[Tree, Session], None]
 
@@ -43,7 +44,8 @@ _NEEDS: dict[Pass, list[Pass]] = {
     unnest_together: [resolve_catalog],  # which removes pg_catalog from the name
     cast_floats: [read_arrays_and_bytes],
     compare_rows: [read_arrays_and_bytes],  # which turns = ANY into IN
-    correct_calls: [resolve_catalog, compare_rows, unnest_together],  # the first removes pg_catalog from the names of functions and collations
+    convert_intervals: [resolve_catalog, compare_rows],
+    correct_calls: [resolve_catalog, compare_rows, unnest_together, convert_intervals],  # the first removes pg_catalog from the names of functions and collations
     match_patterns: [correct_calls],
     supply_functions: [correct_calls],
     expand_series: [correct_calls],
@@ -58,7 +60,8 @@ _NEEDS: dict[Pass, list[Pass]] = {
     # These need not look at the casts that are added from here on.
     divide_integers: [print_arrays, warn_of_stored_quotients, warn_of_retyped_columns],
     print_floats: [divide_integers],  # which makes floats of some integers
-    round_quotients: [print_floats],  # from here on, the divisions have fractions, and some casts to text are not the user's
+    print_unscaled: [print_floats],
+    round_quotients: [print_unscaled],  # from here on, the divisions have fractions, and some casts to text are not the user's
     cast_numerics: [round_quotients],  # which makes decimals of some of their operands
     store_quotients: [cast_numerics],  # which makes decimals of floats and text
     type_constants: [store_quotients],  # which decides the scale beside a constant
@@ -66,7 +69,8 @@ _NEEDS: dict[Pass, list[Pass]] = {
     subtract_instants: [correct_typed_calls],  # which makes instants of some dates
     compare_text_types: [subtract_instants],
     refuse_zero_divisors: [compare_text_types],  # which puts operands in two places
-    place_nulls: [refuse_zero_divisors],  # it is the last, because the session keeps some of the nodes
+    keep_json_digits: [refuse_zero_divisors],  # it hides the operators of JSON from the others
+    place_nulls: [keep_json_digits],  # it is the last, because the session keeps some of the nodes
 }
 _ORDER = list(TopologicalSorter(_NEEDS).static_order())
 

@@ -29,6 +29,7 @@ from tidemark._server.worker.query import Query
 from . import orders
 from .catalog import Catalog
 from .constants import constant
+from .inserts import with_rounded_quotients
 from .known import KnownTables
 from .names import renamed
 from .objects import TYPES, Objects
@@ -63,16 +64,20 @@ class PostgresQuery(Query):
         self._columns: list[str] = []
         self._column_names: list[str] = []
         self._parameters: list[dict[str, Any]] = session["parameters"]
-        self._written = respelled(with_read_constants(engine, Statement(text), self._parameters)).text
+        self._rounds = self._settings[SETTING] == "on"
+        statement = respelled(with_read_constants(engine, Statement(text), self._parameters, self._rounds))
+        self._written = statement.text
         self._as_sent: str = session.get("written", "")
         self._counting_text = ""
         self._placeholders: dict[str, bool] | None = None  # unless the statement creates a table with the setting
         self._null_searches: list[str] = []
         self._text_columns: list[TextColumn] = []
         is_described = not all("text" in each for each in self._parameters)
-        change = engine.find_change(Statement(self._written), {}, types_parameters=is_described, rounds=self._settings[SETTING] == "on")
+        change = engine.find_change(Statement(self._written), {}, types_parameters=is_described, rounds=self._rounds)
         if change:
             self._written = change.text
+        elif self._rounds:
+            self._written = with_rounded_quotients(engine, statement).text
         super().__init__(engine, self._rewritten({}), change)
         self._numbers = list(map(number_of, self._names))
 
@@ -111,6 +116,8 @@ class PostgresQuery(Query):
         if sent is None or sent.command not in (CREATE_VIEW, CREATE_PLAIN_VIEW):
             if isinstance(self.write, Write | Change):
                 self.write.text_columns = self._text_columns
+            if isinstance(self.write, Write):
+                self.write.rounds = self._rounds
             return super().run_write(values)
         written = with_column_names(sent.rest, sent.path[-1], sent.columns)
         dialect: Document | None = {SETTING: self._settings[SETTING] == "on", "search_path": self._objects.catalog.path}
@@ -235,6 +242,8 @@ class PostgresQuery(Query):
 def _settings(session: dict[str, Any], cursor: duckdb.DuckDBPyConnection) -> list[str]:
     settings = []
     if (zone := session["settings"]["timezone"]) != "UTC":
+        if zone.startswith("GMT") and ":" in zone:  # PostgreSQL counts to the west, and DuckDB to the east
+            zone = zone.translate(str.maketrans("+-", "-+"))
         settings.append(f"SET SESSION TimeZone = {quote_text(zone)}")
     for name, usual in _VARIABLES.items():
         if (is_on := session["settings"].get(name) == "on") != usual:

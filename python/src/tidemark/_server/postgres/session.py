@@ -21,6 +21,8 @@ SETTING = "postgres_semantics"
 # These are in the dialect of a view, the first since release 0.10.0 and the second since 0.11.0.
 CORRECTS_CALLS = "corrects_calls"
 IS_STRICT = "strict"
+# This is in that of a view that cannot get the digits of release 0.12.0, because it has totals of rows that have expired.
+KEEPS_DIGITS = "earlier_digits"
 
 
 def notice_of(difference: str) -> str:
@@ -48,6 +50,7 @@ class Session:
     keeps_result_types: bool = False  # even then, as releases before 0.9.0 did
     keeps_calls: bool = False  # functions and operators have DuckDB's meaning, as in the views of releases before 0.10.0
     keeps_comparisons: bool = False  # of quotients and of types that are stored as text, as in the views of releases before 0.11.0
+    keeps_digits: bool = False  # of the numbers that become text, as before 0.12.0
     notices: set[str] = field(default_factory=set)  # of results that may differ from PostgreSQL's, which the setting refuses
     remarks: set[str] = field(default_factory=set)  # of those that differ only in a float's last digits
     arrays: set[str] = field(default_factory=set)  # the parameters in ANY or ALL, which now stand for one element
@@ -71,6 +74,10 @@ class Session:
     @property
     def is_strict(self) -> bool:
         return self.corrects_calls and not self.keeps_comparisons
+
+    @property
+    def corrects_digits(self) -> bool:
+        return self.corrects_calls and not self.keeps_digits
 
     def lineage(self, tree: Tree) -> Lineage:
         columns = {name: table.schema.names for name, table in self.described().items()}

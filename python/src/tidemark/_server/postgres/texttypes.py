@@ -5,32 +5,34 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 
 from tidemark._client.connection import Description
-from tidemark._client.quoting import quote_name, quote_text
+from tidemark._client.quoting import quote_name
 from tidemark._engine.checks.collations import CollatedKey, collated_origins
 from tidemark._engine.checks.texttypes import TextComparisons, TextType, range_operands, sorted_values, text_types
 from tidemark._engine.checks.warnings import may_read
+from tidemark._engine.emulation.rewrite import emulate_types
 from tidemark._engine.syntax.lineage import Lineage, Source, Stored
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.parser import evaluate
-from tidemark._engine.syntax.tree import Tree, constant_text, is_untyped, sql_of, type_of_cast
+from tidemark._engine.syntax.tree import Tree, constant_text, is_untyped, sql_of
 from tidemark._engine.write.casts import TextColumn
 
 from .session import Session
 
-# These take text, to which PostgreSQL converts a char(n) without its padding.
-_OF_TEXT = re.compile(
-    r"\|\||(char_|character_)?length|lower|upper|md5|[lr]pad|ltrim|left|right|substr(ing)?|replace|translate|split_part|strpos|position"
-    r"|starts_with|string_agg"
-)
 _SQL_TYPE, _COLLATION, _LABELS = b"tidemark.sql_type", b"tidemark.collation", b"tidemark.labels"
 _LOCALE = re.compile(r"([a-z]{2,3})(?:[-_]([A-Z]{2}))?(\.[-\w]+)?")  # without options
 
 
+def convert_intervals(tree: Tree, session: Session) -> None:
+    """DuckDB cannot plan a query that computes with their text."""
+    if session.is_strict:
+        emulate_types(tree, session.described(), session.objects.catalog.path, only="interval")
+
+
 def compare_text_types(tree: Tree, session: Session) -> None:
-    """Pads and collates as PostgreSQL does, and notes the comparisons that would still differ."""
+    """Compares, pads and collates as PostgreSQL does, and notes the comparisons that would still differ."""
     if not session.is_strict:
         return
-    types = text_types({name: table.text_types for name, table in session.described().items()})
+    types = text_types(session.described())
     types = {key: kind for key, kind in types.items() if may_read(tree.statement, key.column)}
     if types or session.creates_table:
         lineage = session.lineage(tree)
@@ -44,8 +46,7 @@ def compare_text_types(tree: Tree, session: Session) -> None:
         ]
     if not types:
         return
-    _handle_padding(session.lineage(tree), types)
-    tree.find_nodes()
+    emulate_types(tree, session.described(), session.objects.catalog.path)
     session.notices.update(TextComparisons(session.lineage(tree), types, {}).warnings())
     if any(each.padded for each in types.values()):
         _refuse_mixed_padding(session, session.lineage(tree), types)
@@ -119,26 +120,6 @@ def _refuse_mixed_padding(session: Session, lineage: Lineage, types: Mapping[Sto
     for origins in mixed:
         kind = _padded_types(types, origins)[0]
         session.notices.add(f'column "{kind.column}" has the type {kind.name}, and its padding would count beside other text; write rtrim({kind.column})')
-
-
-def _handle_padding(lineage: Lineage, types: Mapping[Stored, TextType]) -> None:
-    def width(value: Node) -> int:
-        """Returns the n of a char(n), and 0 for any other value."""
-        names = {types[each].name if each in types else "" for each in lineage.origins([value]) if isinstance(each, Stored)}
-        found = re.fullmatch(r"char\((\d+)\)", names.pop()) if len(names) == 1 else None
-        return int(found[1]) if found else 0
-
-    changes: dict[int, tuple[Node, str]] = {}
-    for node in lineage.tree.nodes if any(each.padded for each in types.values()) else ():
-        for value, _, other in node.comparisons():
-            text = constant_text(other)
-            if text is not None and (size := width(value)) and len(text) != size:
-                changes[id(other)] = other, quote_text(text.rstrip(" ").ljust(size))
-        is_cast = node.kind == "CAST" and "".join(type_of_cast(node)) in ("VARCHAR", "TEXT")
-        operands = [node.child] if is_cast else node.arguments if _OF_TEXT.fullmatch(node.function) else []
-        changes |= {id(each): (each, "rtrim($1, ' ')") for each in operands if width(each)}
-    for node, template in changes.values():
-        lineage.tree.replace(node, template, node)
 
 
 def _collate(session: Session, lineage: Lineage, types: Mapping[Stored, TextType]) -> None:

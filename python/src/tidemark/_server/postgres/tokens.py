@@ -18,7 +18,7 @@ _TAKES_LAMBDA = re.compile(r"((list|array)_)?(transform|apply|filter|reduce)|col
 
 def respelled(statement: Statement) -> Statement:
     """Changes what DuckDB's parser refuses or loses."""
-    statement = with_quoted_at(statement)
+    statement = _with_select_lists(with_quoted_at(statement))
     statement = _with_stand_ins(statement, _operators(statement, "#>>", "#>", "?|", "?&", "?"))
     if not reads_catalog(statement):
         return statement
@@ -33,6 +33,13 @@ def respelled(statement: Statement) -> Statement:
         elif (earlier, before, word, after) == ("operator", "(", "pg_catalog", "."):  # and loses this operator
             texts |= dict.fromkeys([*range(at - 2, at + 2), statement.closing(at - 1)], " ")
     return statement.replaced(texts)
+
+
+def _with_select_lists(statement: Statement) -> Statement:
+    """PostgreSQL needs no column in EXISTS (SELECT FROM ...)."""
+    keyword = statement.keyword
+    openings = (at for at, word in enumerate(statement.words) if word == "exists" and keyword(at + 1) == "(")
+    return statement.replaced({at + 2: "SELECT 1" for at in openings if keyword(at + 2) == "select" and keyword(at + 3) in ("from", "where", ")")})
 
 
 def with_tight_arrows(statement: Statement) -> Statement:

@@ -12,8 +12,18 @@ import pyarrow as pa
 from tidemark._client.connection import Description, Document
 from tidemark._client.errors import NotFoundError
 from tidemark._client.quoting import quote_name
+from tidemark._engine.emulation.rewrite import emulated
 from tidemark._engine.names import in_duckdb_terms
-from tidemark._engine.plainviews import PlainView, PlainViews, columns_among, misfit, query_tree, resolved, types_digest
+from tidemark._engine.plainviews import (
+    CHECKED_VALUES,
+    PlainView,
+    PlainViews,
+    columns_among,
+    misfit,
+    query_tree,
+    resolved,
+    types_digest,
+)
 from tidemark._engine.result import rows_of
 from tidemark._engine.syntax.lineage import Lineage
 from tidemark._engine.syntax.node import Node
@@ -48,7 +58,7 @@ def qualified(query: str, known: Collection[str], search_path: Sequence[str]) ->
 
 def with_present_columns(query: str, sources: Sources) -> str:
     tree = query_tree(Statement(query))
-    without_later_columns(tree, {name: Table(each.schema, [], hidden=each.hidden_columns) for name, each in sources.items()})
+    without_later_columns(tree, {name: Table(each.schema, [], hidden_columns=each.hidden_columns) for name, each in sources.items()})
     return tree.text() if tree.is_changed else query
 
 
@@ -92,7 +102,7 @@ def _kept(request: _Request) -> PlainView:
 
 def translated(view: PlainView, sources: Sources) -> PlainView:
     """Returns a view with the query and the columns that it has for some sources. It keeps the hash of the stored one."""
-    stored = view.statement.text
+    stored = view.columns.get("before_emulation") or view.statement.text
     written = view.document["written"] or stored
     names = view.description().schema.names
     read = view.columns.get("read") or {name: source.schema.names for name, source in sources.items()}
@@ -104,6 +114,7 @@ def translated(view: PlainView, sources: Sources) -> PlainView:
             if query != stored:
                 query, _ = qualified(query, sources, view.columns["dialect"]["search_path"])
                 query = with_fixed_star(with_present_columns(query, sources), names)
+            translated_query, query = query, emulated(Statement(query), sources).text
             types = list(own.columns(query).values())
             schema, _ = rows_of(own.session.cursor.sql(query).limit(0))
             tables = {
@@ -123,7 +134,10 @@ def translated(view: PlainView, sources: Sources) -> PlainView:
         "text_types": _text_types(described["origins"], sources),
         "caveats": translation.caveats,
         "assumes_utc": translation.assumes_utc,
+        CHECKED_VALUES: True,
     }
+    if query != translated_query:  # it has the labels that enums have now
+        columns["before_emulation"] = translated_query
     return PlainView(view.document | {"query": query, "schema": encoded(schema), "columns": columns})
 
 

@@ -15,7 +15,8 @@ from tidemark._client.quoting import quote_name
 from tidemark._client.warnings import warn
 from tidemark._engine.checks.collations import collated_keys
 from tidemark._engine.checks.constants import check_constants
-from tidemark._engine.checks.texttypes import TextComparisons, text_types
+from tidemark._engine.checks.texttypes import TextComparisons, TextType, text_types
+from tidemark._engine.emulation.rewrite import emulated, refusals, refuse_text_comparisons
 from tidemark._engine.errors import ParseError
 from tidemark._engine.names import INTERNAL, in_duckdb_terms
 from tidemark._engine.plainviews import PlainViews, expanded, named_views, with_sources
@@ -154,7 +155,7 @@ class Planner:
             self._notes.append("A string_agg without ORDER BY sorts its values, since the rows of a table have no order.")
         check_constants(statement, schemas, None)
         self._query_with_hidden = trees[0]
-        statement = without_hidden(session, statement, self._tables)
+        statement = emulated(without_hidden(session, statement, self._tables), self._tables)
         trees = inlined(_tree_of(statement))
         columns = {name: list(table.schema.names) for name, table in self._tables.items()}
         result, types = self._result(statement.text, columns)
@@ -254,12 +255,15 @@ class Planner:
         return document | {"program": program.document()}, schema
 
     def _lineage(self) -> Document:
-        """Describes the columns of the result, and notes the captured ones that the query compares otherwise than their source."""
+        """Describes the columns of the result, and refuses or notes the captured ones that the query compares otherwise than their source."""
         program = self._program
         lineage = lineage_of(self._session, Statement(program.query), self._tables)
-        types = text_types({name: table.text_types for name, table in self._tables.items()})
+        types = text_types(self._tables)
+        misread = TextComparisons(lineage, types, {}).misread_types()
+        refuse_text_comparisons(misread)
+        _check_labels(misread)
         collated = [key.warning for key in collated_keys(lineage, types)]  # whose later values cannot be checked
-        for message in dict.fromkeys([*TextComparisons(lineage, types, {}).warnings(), *collated]):
+        for message in dict.fromkeys([*sorted(each.warning() for each in misread), *collated]):
             warn(message)
             self._notes.append(f"The {message}.")
         return describe_columns(lineage, self._tables, program.names, program.types)
@@ -443,6 +447,21 @@ def review(session: Session, program: Program, tables: Mapping[str, Table]) -> D
         session.bind(name, f"FROM {session.load(table.schema.empty_table())}")
     columns = describe_columns(lineage_of(session, statement, tables), tables, program.names, program.types)
     return columns | {"reads_hidden": without_hidden(session, statement, tables) is not statement}
+
+
+def review_comparisons(session: Session, program: Program, tables: Mapping[str, Table]) -> tuple[bool, bool]:
+    """Takes a plan of a release before 0.12.0. Reports whether a new one would compare other values, and whether it would be refused."""
+    statement = Statement(program.query)
+    rewritten = emulated(statement, tables)
+    misread = TextComparisons(lineage_of(session, rewritten, tables), text_types(tables), {}).misread_types()
+    _check_labels(misread)
+    return rewritten is not statement, bool(refusals(misread))
+
+
+def _check_labels(misread: set[TextType]) -> None:
+    for kind in misread:
+        if kind.name == "enum" and not kind.labels and not kind.is_list:
+            raise InvalidError(f'the order of the enum in column "{kind.column}" is not known; if its capture is new to this release, try again in a minute')
 
 
 def with_current_averages(session: Session, program: Program, tables: Mapping[str, Table]) -> Program:

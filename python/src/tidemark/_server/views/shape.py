@@ -38,7 +38,7 @@ class Table:
     key: list[str]
     has_history: bool = True  # it can be read at earlier offsets
     expires: bool = False
-    hidden: Sequence[str] = ()
+    hidden_columns: Sequence[str] = ()
     text_types: Document = field(default_factory=dict)
     quotients: Sequence[str] = ()
     retyped: Sequence[str] = ()

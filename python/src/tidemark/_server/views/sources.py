@@ -29,7 +29,7 @@ def lineage_of(session: Session, statement: Statement, tables: Mapping[str, Tabl
 
 def without_unnamed(table: Table, statement: Statement) -> Table:
     """Leaves out the hidden columns that a query does not name, except those of the key, which rounds need."""
-    left_out = set(unnamed(table.hidden, [statement])) - set(table.key)
+    left_out = set(unnamed(table.hidden_columns, [statement])) - set(table.key)
     return replace(table, schema=pa.schema(each for each in table.schema if each.name not in left_out))
 
 
@@ -38,7 +38,7 @@ def without_hidden(session: Session, statement: Statement, tables: Mapping[str, 
 
     The result needs nothing but DuckDB, so a node of an earlier release can run its rounds.
     """
-    hidden = {name: [each for each in table.hidden if each in table.schema.names] for name, table in tables.items()}
+    hidden = {name: [each for each in table.hidden_columns if each in table.schema.names] for name, table in tables.items()}
     if not any(hidden.values()):
         return statement
     lineage = lineage_of(session, statement, tables)
@@ -61,7 +61,7 @@ def without_later_columns(tree: Tree, tables: Mapping[str, Table]) -> None:
     if not _depends_on_absent_columns(lineage):
         return
     used = _columns_read(lineage, tables)
-    exclude_from_stars(lineage, {name: [each for each in table.hidden if each in used[name]] for name, table in tables.items()})
+    exclude_from_stars(lineage, {name: [each for each in table.hidden_columns if each in used[name]] for name, table in tables.items()})
     for item in tree.nodes:
         if name := lineage.table_of(item):
             _select_from(tree, item, name, listed(used[name]))
@@ -110,12 +110,13 @@ def describe_columns(lineage: Lineage, tables: Mapping[str, Table], names: list[
     origins = {}
     quotients = []
     retyped = []
-    declared = text_types({name: table.text_types for name, table in tables.items()})
+    declared = text_types(tables)
     has_retyped = any(table.retyped for table in tables.values())
     for at, (name, kind) in enumerate(zip(names, types, strict=True)):
         own = outputs[at : at + 1] if len(outputs) == len(names) else [each for each in outputs if each.name == name.lower()]
         sources = [each for output in own for each in output.sources]
-        stored = [each for each in lineage.origins(sources) if isinstance(each, Stored)]
+        found = lineage.origins(sources)
+        stored = [each for each in found if isinstance(each, Stored) and (each not in declared or declared[each].fits(found))]
         stored = stored or collated_origins(lineage, declared, sources)
         if stored and kind.startswith("VARCHAR"):
             origins[name] = list(map(asdict, dict.fromkeys(stored)))

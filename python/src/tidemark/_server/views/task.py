@@ -1,5 +1,7 @@
 """Does the server's tasks for views in a SQL worker. Package view of the server describes them."""
 
+import hashlib
+import json
 from base64 import b64decode
 from collections.abc import Callable
 from dataclasses import replace
@@ -16,18 +18,20 @@ from tidemark._client.keys import lookup
 from tidemark._client.scan import Source, fetch, select
 from tidemark._client.warnings import warn
 from tidemark._engine.catalog import ServerCatalog
+from tidemark._engine.emulation.values import UNKNOWN_LABEL
 from tidemark._engine.plainviews import PlainViews, views_of, with_sources
 from tidemark._engine.result import Rows
 from tidemark._engine.scan.queries import select_rows
 from tidemark._engine.syntax.parser import tokenize
 from tidemark._engine.tables import full_name
 from tidemark._engine.types import cut_nanoseconds, readable
-from tidemark._server.postgres.session import CORRECTS_CALLS, IS_STRICT
+from tidemark._server.postgres import digits
+from tidemark._server.postgres.session import CORRECTS_CALLS, IS_STRICT, KEEPS_DIGITS
 
 from .changes import MissingRowsError
 from .inherit import former_columns
 from .plain import current_views
-from .plan import Planner, Program, review
+from .plan import Planner, Program, review, review_comparisons
 from .round import NO_ROWS, Round
 from .shape import Table
 from .sql import Session, listed
@@ -46,6 +50,8 @@ _KEEPS_CALLS = (
     "made of rows that have expired; to accept that, drop it and create it again"
 )
 
+_IS_STALE = "was planned by an earlier release, which compared some types as text or changed the digits of numbers, so its rows may be wrong"
+
 _Opener = Callable[[str], tuple[Description, Source]]
 
 
@@ -61,7 +67,11 @@ def answer(cursor: duckdb.DuckDBPyConnection, catalog: ServerCatalog, task: Docu
     if task["op"] == "review":
         tables = {name: _describe(opened, name, read) for name, read in program.columns.items()}
         meaning = _meaning(catalog, opened, task, _table_names(catalog))
-        return meaning.completed(review(session, program, tables)), NO_ROWS
+        lineage = meaning.completed(review(session, program, tables))
+        differs, is_refused = review_comparisons(session, program, tables)
+        if differs or is_refused or _lacks_digits(program, meaning):
+            lineage |= {"stale": not is_refused, "caveats": [*lineage["caveats"], _IS_STALE]}
+        return lineage, NO_ROWS
     if task["op"] == "verify" and "query" in task:
         program = _as_written(session, catalog, opened, task, program)
     view = _Input(session, catalog, task["view"], None)
@@ -70,7 +80,7 @@ def answer(cursor: duckdb.DuckDBPyConnection, catalog: ServerCatalog, task: Docu
         name: _Input(session, catalog, each, program.columns[name], may_join) for name, each in task["sources"].items()
     }
     for name, planned in task.get("text_types", {}).items():
-        if planned != _text_types(sources[name].table, program.columns[name]):
+        if planned != _text_types(sources[name].table, program.columns[name], program.query):
             return {"outdated": name}, NO_ROWS
     computed = Round(session, program, view, sources, task.get("has_outlived", False))
     if "former" in task:
@@ -108,13 +118,13 @@ def _plan(session: Session, catalog: ServerCatalog, opened: _Opener, task: Docum
     has_counts = is_counted(former) if former else None  # an heir cannot count the rows that have expired
     plan, schema = planner.plan(task.get("primary_key", []), task.get("null_keys", False), task.get("drops_expired", False), has_counts)
     plan |= {"query": meaning.translation.query, "dialect": meaning.translation.dialect, "lineage": meaning.completed(plan["lineage"])}
-    if task.get("dialect") or meaning.views:
-        plan["lineage"]["text_types"] = {name: _text_types(opened(name)[0], read) for name, read in plan["columns"].items()}
+    text_types = {name: _text_types(opened(name)[0], read, planner.query) for name, read in plan["columns"].items()}
+    if task.get("dialect") or meaning.views or any(text_types.values()):
+        plan["lineage"]["text_types"] = text_types
     if inherited:
         renamed = former_columns(_program(task["program"]), Program.of(plan["program"]))
-        newest = next((name for name in (IS_STRICT, CORRECTS_CALLS) if name in (task.get("dialect") or {})), None)
-        if renamed is None and newest:  # a deployment after an upgrade must go on working
-            dialect = {name: value for name, value in task["dialect"].items() if name != newest}
+        dialect = _earlier_dialect(task.get("dialect") or {}, planner.query)
+        if renamed is None and dialect is not None:  # a deployment after an upgrade must go on working
             earlier = _plan(session, catalog, opened, task | {"dialect": dialect})
             if not earlier[0]["unlike_former"]:
                 warn(_KEEPS_CALLS)
@@ -124,9 +134,29 @@ def _plan(session: Session, catalog: ServerCatalog, opened: _Opener, task: Docum
     return plan, schema
 
 
-def _text_types(table: Description, columns: list[str]) -> dict[str, str]:
-    """A translation pads and collates by these, and they can change while the stored types do not."""
-    return {name: f"{kind['name']} {kind.get('locale', '')}" for name, kind in table.text_types.items() if name in columns}
+def _earlier_dialect(dialect: Document, query: str) -> Document | None:
+    """Returns the dialect without the rules of the last release that has added some, or None if there is no earlier one."""
+    if CORRECTS_CALLS in dialect and KEEPS_DIGITS not in dialect and any(mark in query for mark in digits.MARKS):
+        return dialect | {KEEPS_DIGITS: True}
+    newest = next((name for name in (IS_STRICT, CORRECTS_CALLS) if name in dialect), None)
+    return {name: value for name, value in dialect.items() if name != newest} if newest else None
+
+
+def _lacks_digits(program: Program, meaning: Meaning) -> bool:
+    """Reports whether the query or a plain view now gives a number its own digits, and the plan does not."""
+    texts = [meaning.translation.query, *(view.document["query"] for view in meaning.views.values())]
+    return any(mark in text and mark not in program.query for mark in digits.MARKS for text in texts)
+
+
+def _text_types(table: Description, columns: list[str], query: str) -> dict[str, str]:
+    """A translation pads, collates and ranks by these, and they can change while the stored types do not."""
+    described = {}
+    for name, kind in table.text_types.items():
+        if name in columns:
+            described[name] = f"{kind['name']} {kind.get('locale', '')}"
+        if name in columns and "labels" in kind and UNKNOWN_LABEL in query:
+            described[name] += hashlib.sha256(json.dumps(kind["labels"]).encode()).hexdigest()[:32]
+    return described
 
 
 def _as_written(session: Session, catalog: ServerCatalog, opened: _Opener, task: Document, program: Program) -> Program:

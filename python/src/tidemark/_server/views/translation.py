@@ -38,7 +38,7 @@ from tidemark._server.postgres.numbers import INTEGERS
 from tidemark._server.postgres.objects import Objects
 from tidemark._server.postgres.parameters import Parameters
 from tidemark._server.postgres.rewrite import rewrite
-from tidemark._server.postgres.session import CORRECTS_CALLS, IS_STRICT, SETTING
+from tidemark._server.postgres.session import CORRECTS_CALLS, IS_STRICT, KEEPS_DIGITS, SETTING
 from tidemark._server.postgres.session import Session as Rewriting
 from tidemark._server.postgres.tokens import respelled
 
@@ -121,6 +121,7 @@ class Translator:
             keeps_result_types=not stores_result,
             keeps_calls=CORRECTS_CALLS not in rules,
             keeps_comparisons=IS_STRICT not in rules,
+            keeps_digits=KEEPS_DIGITS in rules,
         )
         statement = respelled(Statement(_HEAD + written))
         if any(word == "$" for word in statement.words):

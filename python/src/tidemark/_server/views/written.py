@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from tidemark._client.connection import Description, Document
 from tidemark._engine.names import in_duckdb_terms
-from tidemark._engine.plainviews import PlainViews, named_views, resolved, with_sources
+from tidemark._engine.plainviews import CHECKED_VALUES, PlainViews, named_views, resolved, with_sources
 from tidemark._engine.syntax.parser import parse
 from tidemark._engine.syntax.statement import Statement
 from tidemark._engine.write.view import with_quoted_at
@@ -27,7 +27,7 @@ class Meaning:
     def completed(self, lineage: Document) -> Document:
         """Adds to the server's lineage of the view's columns."""
         retyped = sorted({*lineage["retyped"], *self.translation.retyped})
-        return lineage | {"retyped": retyped, "caveats": self.translation.caveats, "compared": True}
+        return lineage | {"retyped": retyped, "caveats": self.translation.caveats, "compared": True, CHECKED_VALUES: True}
 
 
 def meaning_of(task: Document, tables: Collection[str], views: PlainViews, describe: Callable[[str], Description]) -> Meaning:

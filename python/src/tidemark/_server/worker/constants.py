@@ -4,6 +4,7 @@ So '{x,y}' is the same list whatever else the statement has. DuckDB gets each va
 """
 
 import base64
+import re
 from collections.abc import Sequence
 
 import pyarrow as pa
@@ -20,8 +21,11 @@ from tidemark._engine.write.literals import literals_of
 _ACTION = "read_constants"  # of package sqlwrite
 
 
-def with_read_constants(engine: Engine, statement: Statement, parameters: Sequence[Document] = ()) -> Statement:
-    """parameters are the values that a client of PostgreSQL has bound. Raises StatementError for a constant that does not fit its column."""
+def with_read_constants(engine: Engine, statement: Statement, parameters: Sequence[Document] = (), rounds: bool = False) -> Statement:
+    """parameters are the values that a client of PostgreSQL has bound. rounds gives a number the declared scale of its column.
+
+    Raises StatementError for a constant that does not fit its column.
+    """
     if changed_table(statement) is None:
         return statement
     statement = with_defaults(statement, engine.describe_target)
@@ -39,7 +43,7 @@ def with_read_constants(engine: Engine, statement: Statement, parameters: Sequen
     if table is None or not by_column:
         return statement
     constants = {name: list(dict.fromkeys(value.text for value in values)) for name, values in by_column.items()}
-    literals = _read(engine, table, constants, parameters if has_values else ())
+    literals = _read(engine, table, constants, parameters if has_values else (), rounds)
     texts: dict[int, str] = {}
     for name, values in by_column.items():
         for value in values:
@@ -56,11 +60,12 @@ def _may_be_constant(statement: Statement, value: Part, has_parameters: bool) ->
     return not tokens[0].is_name or value.peek() == "array" or any(token.text.endswith(("'", "$")) for token in tokens[1:6])
 
 
-def _read(engine: Engine, table: Description, constants: dict[str, list[str]], parameters: Sequence[Document]) -> dict[tuple[str, str], str]:
+def _read(engine: Engine, table: Description, constants: dict[str, list[str]], parameters: Sequence[Document], rounds: bool) -> dict[tuple[str, str], str]:
     """Returns an expression of DuckDB for each column and constant that the server has read."""
     [(zone,)] = engine.configure(engine.cursor()).sql("SELECT current_setting('TimeZone')").fetchall()
     values = [{key: each[key] for key in ("oid", "text", "is_inferred")} for each in parameters]
-    request = {"name": table.name, "constants": constants, "parameters": values, "zone": zone, "is_postgres": engine.reads_postgres}
+    request: Document = {"name": table.name, "constants": constants, "parameters": values, "zone": re.sub("^GMT(?=.*:)", "", zone)}
+    request |= {"is_postgres": engine.reads_postgres, "rounds": rounds}
     answer = engine.catalog.connection.action(_ACTION, quiet=True, **request)
     if "refusal" in answer:
         error = StatementError(answer["refusal"])

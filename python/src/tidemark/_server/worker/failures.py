@@ -24,6 +24,7 @@ _CODES_OF_DUCKDB = [
     ("Catalog Error.*Function with name", "42883"),
     ("Catalog Error", "42704"),
     (r"Conversion Error.*(out of range|cast value .* to DECIMAL|convert string '\s*[+-]?\d+\s*' to U?INT)", "22003"),
+    (r'Conversion Error.*convert string "[+-]?\d[\d.]*(e[+-]?\d+)?" to DECIMAL', "22003"),
     ("Conversion Error", "22P02"),
     ("Out of Range Error", "22003"),
     (f"Invalid Input Error(: {DIVISION_BY_ZERO}|.*by zero)", "22012"),

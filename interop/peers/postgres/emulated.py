@@ -1,0 +1,240 @@
+"""Captures enums, citext, intervals, UUIDs and numbers from a real PostgreSQL. Every interface and every view must give its results."""
+
+import json
+import sys
+import unittest
+import urllib.request
+import warnings
+from collections.abc import Callable
+from typing import Any, ClassVar
+
+import psycopg
+import tidemark
+from peers.capture.rig import Postgres, Tidemark, hold_port, shared, until
+from peers.postgres.dialect import connect
+from tidemark._engine.emulation.rewrite import emulated
+from tidemark._engine.syntax.statement import Statement
+
+UUID = "A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A1"
+SCHEMA = rf"""
+create extension citext; create schema s; create type urgency as enum ('low', 'medium', 'high');
+create table s.t (id int primary key, u urgency, email citext, code char(3), waited interval, ref uuid, us urgency[], n int);
+insert into s.t values (1, 'low', 'Ana@x.org', 'NO', '2 hours', '{UUID}1', '{{high,low}}', 1), (2, 'high', 'bo@x.org', 'DEU', '10 hours', '{UUID}2', '{{}}', 1),
+    (3, 'medium', 'ana@X.org', 'NO', '1 day', '{UUID}3', '{{medium}}', 1), (4, null, null, null, null, null, null, 2),
+    (5, 'high', 'Cy@y.org', 'SE', '24 hours', '{UUID}1', null, 2), (6, 'low', 'BO@x.org', 'SE', '-1 mons +2 days -00:00:01.5', null, null, 2);
+create table s.people (email citext primary key, name text, age int);
+insert into s.people values ('ANA@x.org', 'Ana@x.org', 30), ('Di@x.org', 'di', 40);
+create table s.money (id int primary key, bare numeric, fixed numeric(9, 2), nine numeric(38, 9), fine numeric, doc jsonb);
+insert into s.money values (1, 42, 1.50, 1, 0.1234567890123, '{{"price": 20.00, "ether": 0.123456789012345678, "n": 7, "in": {{"a": [1.10, -2.50]}}, "t": "1.50 \"2.0\""}}'),
+    (2, -0.25, 100, 2.5, 10, '{{"price": 1e3, "t": "", "": 0.10}}'), (3, null, null, null, null, null), (4, 100, 0, 0, 0, '{{"price": "20.00"}}');
+"""
+# These have the same meaning in both dialects, and only whole numbers and text as results.
+QUERIES = [
+    "select u, count(*) as c from s.t group by u order by u",
+    "select u as v, count(*) as c from s.t group by 1 order by v desc nulls last",
+    "select distinct u from s.t order by 1",
+    "select id, u from (select * from s.t order by 2 desc nulls last, 1 limit 3) x order by id",
+    "select count(*) as c from s.t where u >= 'medium'",
+    "select id from s.t where u between 'low' and 'medium' or ((u, id) > ('high', 2) and u is not null) order by id",
+    "select min(u) as a, max(u) filter (where id < 4) as b, max(distinct u) as c from s.t",
+    "select n, max(u) as m from s.t where u < 'high' group by n order by m",
+    "select id, max(u) over (order by id) as m, rank() over (order by u) as r, greatest(u, 'medium') as g, least(u, null, 'medium') as l from s.t order by id",
+    "select string_agg(id::text, ',' order by u, id) as ids, string_agg(u::text, ',' order by u::text) as texts from s.t",
+    "select u from s.t where id < 3 union select u from s.t order by 1",
+    "select id from s.t where u > any (select u from s.t where id = 3) order by id",
+    "select id from s.t where us[1] > 'low' order by us[1]",
+    "select id from s.t where u::text > 'low' order by id",
+    "select count(*) as c from s.t where email = 'ana@x.org'",
+    "select id from s.t where email in ('ANA@X.ORG', 'cy@y.org') or email like 'B%' order by email, id",
+    "select id from s.t where email::text = 'ana@X.org' or email = 'bo@x.org'::text or lower(email) = 'CY@y.org' order by id",
+    "select lower(email) as e, count(*) as c from s.t group by email having email <> 'CY@y.org' order by email",
+    "select lower(e) as l, c from (select email as e, n, count(email) as c from s.t group by 1, n) x order by e, c",
+    "select count(distinct email) as a, count(distinct (email, n)) as b, lower(min(email)) as c, lower(max(email)) as d from s.t",
+    "select count(*) as c from (select distinct email, n from s.t) x",
+    "select count(*) as c from (select distinct * from s.people) x",
+    "select lower(email) as e from (select distinct t.email from s.t t order by t.email desc nulls last limit 2) x order by 1",
+    "select id from (select distinct on (email) id from s.t order by email, id desc) x order by id",
+    "select id, count(*) over (partition by email) as c from s.t order by id",
+    "select id, age from s.t join s.people using (email) order by id",
+    "select id, email, x.age from (select * from s.t left join s.people using (email)) x order by id",
+    "select id, email from s.t left join s.people using (email) order by email, id",
+    "select id from s.t a join s.people b on a.email = b.name order by id",
+    "select id from s.t where email in (select email from s.people) or email in (select name from s.people) order by id",
+    "select id from s.t where email not in (select email from s.people) order by id",
+    "select lower(email) as e from (select email from s.t union select email from s.people) x order by 1",
+    "select lower(email) as e from (select email from s.t intersect select email from s.people) x order by 1",
+    "select lower(email) as e from (select email from s.t except select email from s.people) x order by 1",
+    "select id, split_part(email, '@', 2) as d, strpos(email, 'X.') as p, nullif(email, 'BO@X.ORG') as e, case email when 'CY@Y.ORG' then 1 end as k from s.t order by id",
+    "select count(*) as c from s.t where waited > interval '3 hours'",
+    "select id from s.t where waited >= '1 day' or waited < '0 seconds' order by waited, id",
+    "select extract(epoch from sum(waited))::int as a, extract(day from sum(waited) filter (where id < 6))::int as b from s.t where id <> 6",
+    "select n, extract(month from sum(waited))::int as m, extract(hour from sum(waited * 2))::int as h from s.t group by n order by sum(waited)",
+    "select id, extract(day from sum(coalesce(waited, interval '1 day')) over (order by id))::int as d from s.t order by id",
+    "select id, (timestamp '2026-01-31' + waited)::text as t, extract(hour from waited)::int as h from s.t order by id",
+    "select count(distinct waited) as c, min(waited)::text as m, extract(epoch from avg(waited) filter (where id < 3))::int as a from s.t",
+    "select min(id) as i, count(*) as c from s.t group by waited order by 1",
+    f"select id from s.t where ref = '{UUID}1' or ref in ('{{{UUID.replace('-', '')}2}}') order by id",
+    f"select count(*) as c from s.t where ref > '{UUID}1'",
+    "select count(*) as c from s.t where code = 'NO'",
+    "select code || '|' as c from s.t order by id",
+]
+# Only PostgreSQL's dialect has these.
+NUMBERS = [
+    "select doc ->> 'price' as p, doc ->> 'ether' as e, doc ->> 'n' as n, doc ->> 't' as t, doc ->> '' as z from s.money order by id",
+    "select id from s.money where doc ->> 'price' = '20.00' order by id",
+    "select (doc ->> 'ether')::numeric(20, 18)::text as e, (doc -> 'price')::text as p from s.money order by id",
+    "select doc -> 'in' -> 'a' ->> 0 as a, doc #>> '{in,a,1}' as b, (doc #> '{in,a}') ->> 1 as c from s.money order by id",
+    "select part ->> 0 as a from (select id, doc -> 'in' -> 'a' as part from s.money) x order by id",
+    "select doc ->> 'price' as p, count(*) as c from s.money group by doc ->> 'price' order by 1",
+    "select bare::text as a, 'C-' || bare as b, concat(fine, '/', fixed, '/', nine) as c, format('%s', bare) as d from s.money order by id",
+    "select id from s.money where bare::text = '42' or cast(bare as varchar) = '100' order by id",
+    "select (bare * fixed)::text as a, (bare + fixed)::text as b, (id::float8 / 2)::numeric::text as c from s.money where id <> 2 order by id",
+    "select sum(bare)::text as a, max(bare)::text as b from s.money",
+]
+OTHERS = [
+    "select id from s.t where email ~ '^a' or email !~ 'O' or email similar to 'cy%' or email not like '%\\@X%' order by id",
+    "select width_bucket(x, 0, 120, 4) as a, width_bucket(x, 120, 0, 4) as b, width_bucket(x, array[0, 45, 60]) as c from (values (-3), (0), (45), (120), (null)) v(x)",
+    "select width_bucket(x, 0, 1, 10) as a, width_bucket(x::float8, '0.1', 0.9, 8) as b from (values (0.3), (0.7), (0.29999)) v(x)",
+    "select width_bucket(id, 0, 6, 2) as b, count(*) as c from s.t group by width_bucket(id, 0, 6, 2) order by 1",
+    "select id from s.t t where exists (select from s.people p where p.email = t.email) and not exists (select where false) order by id",
+    "select E'a\\1'\n'2\\'; select 2; --' -- it's\n'\\n''' as t",
+]
+
+
+def as_texts(rows: Any) -> list[list[str | None]]:
+    return [[None if each is None else str(each) for each in row] for row in rows]
+
+
+class Emulated(unittest.TestCase):
+    source: ClassVar[Postgres]
+    theirs: ClassVar[psycopg.Connection[Any]]
+    ours: ClassVar[psycopg.Connection[Any]]
+    server: ClassVar[Tidemark]
+    port: ClassVar[int]
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.source = Postgres(shared)
+        cls.source.sql(SCHEMA)
+        cls.theirs = connect(cls.source.port)
+        cls.port = hold_port(shared)
+        cls.server = Tidemark(shared, "--postgres-listen", f"127.0.0.1:{cls.port}", "--sql-python", sys.executable)
+        cls.server.run("capture", "create", "shop", "--from", cls.source.url("postgres"), "--tables", "s.*", "--wait")
+        cls.ours = connect(cls.port)
+        warnings.filterwarnings("error", "column")
+
+    def by_postgres(self, query: str) -> Any:
+        return self.ours.execute(query.encode()).fetchall()
+
+    def by_python(self, query: str) -> Any:
+        return self.server.db.sql(query).fetchall()
+
+    def by_http(self, query: str) -> Any:
+        with urllib.request.urlopen(f"http://{self.server.http}/v0/sql?format=jsonl", query.encode(), timeout=120) as response:
+            return [json.loads(line).values() for line in response]
+
+    def by_command(self, statement: str) -> None:
+        self.server.run("sql", statement)
+
+    def by_session(self, statement: str) -> None:
+        self.ours.execute(statement.encode())
+
+    def compare(self, ask: Callable[[str], Any], queries: list[str], arrange: Callable[[Any], Any] = list) -> None:
+        for query in queries:
+            with self.subTest(query):
+                wanted = self.theirs.execute(query.encode()).fetchall()
+                self.assertEqual(arrange(as_texts(ask(query.replace(" s.", " shop.s_")))), arrange(as_texts(wanted)))
+
+    def test_postgresqls_port(self) -> None:
+        self.compare(self.by_postgres, QUERIES + NUMBERS + OTHERS)
+
+    def test_python_and_http(self) -> None:
+        self.compare(self.by_python, QUERIES)
+        self.compare(self.by_http, QUERIES)
+
+    def test_a_second_rewriting_changes_nothing(self) -> None:
+        tables = {name: self.server.db._connection.describe(name) for name in ("shop.s_t", "shop.s_people")}
+        for query in QUERIES:
+            once = emulated(Statement(query.replace(" s.", " shop.s_")), tables)
+            self.assertIs(emulated(once, tables), once, query)
+
+    def through_view(self, kind: str, run: Callable[[str], Any]) -> Callable[[str], Any]:
+        def ask(query: str) -> Any:
+            run(f"create {kind} shown as {query}")
+            try:
+                return self.by_postgres("select * from shown")
+            finally:
+                run(f"drop {kind} shown")
+
+        return ask
+
+    def test_views(self) -> None:
+        def unordered(rows: list[Any]) -> list[Any]:
+            return sorted(rows, key=str)
+
+        for kind in "view", "materialized view":
+            self.compare(self.through_view(kind, self.by_command), QUERIES, unordered)
+            self.compare(self.through_view(kind, self.by_session), QUERIES[::4] + NUMBERS, unordered)
+
+    def test_parameters(self) -> None:
+        for condition, value in ("u > @", "low"), ("email = @", "ANA@X.ORG"), ("waited < @", "3 hours"), ("ref = @", f"{UUID}1"), ("code = @", "NO"):
+            query = f"select id from s.t where {condition} order by id"
+            wanted = self.theirs.execute(query.replace("@", "$1").encode(), [value]).fetchall()
+            query = query.replace(" s.", " shop.s_")
+            self.assertEqual(self.server.db.sql(query.replace("@", "?"), [value]).fetchall(), wanted, query)
+            for unordered in query, query.removesuffix(" order by id"):
+                self.assertEqual(sorted(self.ours.execute(unordered.replace("@", "$1").encode(), [value])), wanted, query)
+        for semantics in "on", "off":
+            ours = connect(self.port, f"-c postgres_semantics={semantics}")
+            self.assertEqual(ours.execute("select age from shop.s_people where email = $1", ["di@X.org"]).fetchall(), [(40,)])
+        as_varchar = [db.pgconn.exec_params(query, [b"di@X.org"], [1043]).ntuples for db, query in (
+            (self.ours, b"select age from shop.s_people where email = $1"), (self.theirs, b"select age from s.people where email = $1")
+        )]
+        self.assertEqual(as_varchar, [0, 0])
+
+    def test_filters(self) -> None:
+        for condition in "u >= 'medium'", "not u < 'low'", "email != 'ANA@x.org'", "email like 'b%'", f"ref = '{UUID}1'", "code in ('NO', 'X')":
+            wanted = [str(each) for (each,) in self.theirs.execute(f"select id from s.t where {condition}".encode())]
+            printed = self.server.run("read", "shop.s_t", "--where", condition, "--columns", "id", "--format", "csv")
+            self.assertCountEqual(printed.split(), ["id", *wanted], condition)
+            self.assertCountEqual(map(str, self.server.db.table("shop.s_t", where=condition).to_table()["id"].to_pylist()), wanted, condition)
+        self.assertIn("only SQL", self.server.run("read", "shop.s_t", "--where", "waited > '1 day'", code=1))
+
+    def test_a_value_that_may_be_other_text_is_text(self) -> None:
+        query = "select distinct coalesce(u, 'absent') as k, coalesce(ref, '') as r from shop.s_t where id < 5"
+        self.by_command(f"create materialized view filled as {query}")
+        for source in "filled", f"({query})":
+            self.assertEqual(self.by_python(f"select k from {source} where r = '' or k > 'high' order by k"), [("absent",), ("low",), ("medium",)])
+
+    def test_what_would_differ_is_refused(self) -> None:
+        for query in "select mode() within group (order by u) from shop.s_t", "select count(*) from shop.s_t group by rollup (email)":
+            self.assertRaises(psycopg.errors.FeatureNotSupported, self.by_postgres, query)
+            self.assertRaisesRegex(tidemark.Error, "compared as text", self.by_python, query)
+            self.assertIn("compared as text", self.server.run("view", "create", "refused", query, code=1))
+        self.assertRaises(psycopg.errors.FeatureNotSupported, self.by_postgres, "select id from shop.s_money where bare::text = '42.00'")
+        for condition in "u > 'urgent'", "ref = 'x'":
+            self.assertRaises(psycopg.errors.InvalidTextRepresentation, self.by_postgres, f"select id from shop.s_t where {condition}")
+
+    def test_views_follow_a_new_label(self) -> None:
+        self.source.sql("create type size as enum ('s', 'l'); create schema g; create table g.t (id int primary key, size size); insert into g.t values (1, 'l')")
+        self.server.run("capture", "create", "grown", "--from", self.source.url("postgres"), "--tables", "g.*", "--wait")
+        names = []
+        for run in self.by_command, self.by_session:
+            for kind in "view", "materialized view":
+                names.append(f"larger{len(names)}")
+                run(f"create {kind} {names[-1]} as select count(*) as c from grown.g_t where size > 's'")
+        self.source.sql("alter type size add value 'm' before 'l'; alter type size add value 'xs' before 's'")
+        self.source.sql("insert into g.t values (2, 'm'), (3, 'xs')")
+
+        def has_both(name: str) -> bool:
+            try:
+                return bool(self.by_postgres(f"select c from {name}") == [(2,)])
+            except psycopg.DatabaseError:  # until the capture knows the labels
+                return False
+
+        for name in names:
+            until(f"{name} counts the new label", lambda: has_both(name))  # noqa: B023
+
+
+if __name__ == "__main__":
+    unittest.main()
