@@ -2,6 +2,7 @@ package grouphost
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -55,13 +56,7 @@ func (h *Host) States() []observe.GroupState {
 			Name: a.name, State: a.state, Members: len(described.Members), Rebalances: described.Rebalances,
 		})
 	}
-	commits = h.withUncommitted(commits)
-	h.measure(ctx, commits)
-	for _, c := range commits {
-		if c.Lag >= 0 {
-			states[c.group].Lags = append(states[c.group].Lags, observe.PartitionLag{Topic: c.Topic, Partition: c.Index, Records: c.Lag})
-		}
-	}
+	h.addLags(ctx, states, commits)
 	return states
 }
 
@@ -116,34 +111,77 @@ func appendCommits(commits []*commit, group int, topics []coordinator.FetchedTop
 	return commits
 }
 
-// withUncommitted adds the other partitions of the topics in which a group has a commit. All their records are lag.
-func (h *Host) withUncommitted(commits []*commit) []*commit {
+// addLags measures the commits, and also the other partitions of the topics in which a group has one. All their records are lag.
+func (h *Host) addLags(ctx context.Context, states []observe.GroupState, commits []*commit) {
+	uncommitted := findUncommitted(commits, func(name string) int {
+		topic, exists := h.config.Topics().ByName(name)
+		if !exists {
+			return 0
+		}
+		return len(topic.Partitions)
+	})
+	measured := slices.Clone(commits)
+	for _, u := range uncommitted {
+		measured = append(measured, u.commit)
+	}
+	h.measure(ctx, measured)
+	add := func(group int, c *commit) {
+		if c.Lag >= 0 {
+			states[group].Lags = append(states[group].Lags, observe.PartitionLag{Topic: c.Topic, Partition: c.Index, Records: c.Lag})
+		}
+	}
+	for _, c := range commits {
+		add(c.group, c)
+	}
+	for _, u := range uncommitted {
+		for _, group := range u.groups {
+			add(group, u.commit)
+		}
+	}
+}
+
+// uncommittedPartition is measured once for all the groups that have a commit in its topic, but none in it.
+type uncommittedPartition struct {
+	*commit
+	groups []int
+}
+
+func findUncommitted(commits []*commit, partitionsOf func(topic string) int) (all []*uncommittedPartition) {
 	type groupTopic struct {
 		group int
 		topic string
+		share bool
 	}
 	committed := map[groupTopic]map[int32]bool{}
 	var order []groupTopic
 	for _, c := range commits {
-		key := groupTopic{c.group, c.Topic}
+		key := groupTopic{c.group, c.Topic, c.share}
 		if committed[key] == nil {
 			committed[key] = map[int32]bool{}
 			order = append(order, key)
 		}
 		committed[key][c.Index] = true
 	}
+	type reading struct {
+		lag.Partition
+		share bool
+	}
+	found := map[reading]*uncommittedPartition{}
 	for _, key := range order {
-		topic, exists := h.config.Topics().ByName(key.topic)
-		if !exists {
-			continue
-		}
-		for index := range int32(len(topic.Partitions)) {
-			if !committed[key][index] {
-				commits = append(commits, newCommit(key.group, key.topic, index, -1))
+		for index := range int32(partitionsOf(key.topic)) {
+			if committed[key][index] {
+				continue
 			}
+			at := reading{lag.Partition{Topic: key.topic, Index: index}, key.share}
+			if found[at] == nil {
+				found[at] = &uncommittedPartition{commit: newCommit(key.group, key.topic, index, -1)}
+				found[at].share = key.share
+				all = append(all, found[at])
+			}
+			found[at].groups = append(found[at].groups, key.group)
 		}
 	}
-	return commits
+	return all
 }
 
 // measure compares commits with their logs, on whichever node leads them.
