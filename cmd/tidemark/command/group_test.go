@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -133,16 +134,17 @@ func movesOffsets(t *testing.T, server string) {
 		return text
 	}
 	const dry = "nothing was moved; add --execute to do it\n"
+	const leftOut = "warning: partitions without a committed offset do not move; to move them, use --topic orders:1\n"
 	for _, test := range []struct {
 		args []string
 		want string
 	}{
-		{[]string{"--to", "start"}, table("orders  0          5        0    -5", "orders  1          -        0    -")},
-		{[]string{"--to", "end"}, table("orders  0          5        10   +5", "orders  1          -        2    -")},
-		{[]string{"--to", "7"}, table("orders  0          5        7    +2", "orders  1          -        2    -")},
-		{[]string{"--to", "99"}, table("orders  0          5        10   +5", "orders  1          -        2    -")},
-		{[]string{"--to", "-1"}, table("orders  0          5        9    +4", "orders  1          -        1    -")},
-		{[]string{"--to", "@1700000120000"}, table("orders  0          5        2    -3", "orders  1          -        0    -")},
+		{[]string{"--to", "start"}, table("orders  0          5        0    -5")},
+		{[]string{"--to", "end"}, table("orders  0          5        10   +5")},
+		{[]string{"--to", "7"}, table("orders  0          5        7    +2")},
+		{[]string{"--to", "99"}, table("orders  0          5        10   +5")},
+		{[]string{"--to", "-1"}, table("orders  0          5        9    +4")},
+		{[]string{"--to", "@1700000120000"}, table("orders  0          5        2    -3")},
 		{[]string{"--by", "+3"}, table("orders  0          5        8    +3")},
 		{[]string{"--by", "-100"}, table("orders  0          5        0    -5")},
 		{[]string{"--to", "1", "--topic", "orders"}, table("orders  0          5        1    -4", "orders  1          -        1    -")},
@@ -151,13 +153,16 @@ func movesOffsets(t *testing.T, server string) {
 		{[]string{"--by", "1", "--topic", "orders:1"}, table("orders  1          -        1    -")},
 	} {
 		says := dry
+		if !strings.Contains(test.want, "orders  1") {
+			says = leftOut + dry
+		}
 		if slices.Contains(test.args, "99") {
-			says = "warning: topic \"orders\": offset 99 is beyond the end, which is 10; the end is used instead\n" + dry
+			says = "warning: topic \"orders\": offset 99 is beyond the end, which is 10; the end is used instead\n" + says
 		}
 		require.Equal(t, output{ExitOK, test.want, says}, reset(test.args...), "%v", test.args)
 	}
 	golden(t, "group-reset.json", reset("--to", "end", "-o", "json").Out)
-	require.Equal(t, output{Code: ExitOK, Out: table("orders  0          5        2    -3")}, reset("--by", "-3", "--execute"))
+	require.Equal(t, output{ExitOK, table("orders  0          5        2    -3"), leftOut}, reset("--by", "-3", "--execute"))
 	require.Contains(t, done(t, "", "group", "lag", "billing", "--server", server), "orders  0          2          0      10   8 ")
 	for _, test := range []struct {
 		args []string

@@ -50,8 +50,8 @@ func newGroupReset(client *kclient.Flags) *cobra.Command {
 		Long: `Move the committed offsets of a group to a PLACE, or by a number of offsets. Without --execute nothing changes: the
 command shows what it would do. A group with live members is refused, because they would overwrite the new offsets.
 
-Offsets stay within what can be read. Without --topic, all partitions of the group's topics move. --by leaves out a partition
-without a committed offset. If you name that partition, it counts from its start.
+Offsets stay within what can be read. Without --topic, the group's committed offsets in all topics move. A partition without
+one moves if you name its topic. For --by, name the partition itself, which then counts from its start.
 
 A share group moves from its first unfinished record, and gets all later records again, even those that it has finished.
 
@@ -127,10 +127,11 @@ func (m movedOffset) moves() string {
 
 // offsetMove is where offsets go: to a place, or by a number from where they are.
 type offsetMove struct {
-	to       kclient.Place
-	by       int64
-	relative bool
-	warn     func(format string, args ...any)
+	to            kclient.Place
+	by            int64
+	relative      bool
+	committedOnly bool // leaves out partitions without a committed offset
+	warn          func(format string, args ...any)
 }
 
 func (f *resetFlags) move(c *cobra.Command, now time.Time) (offsetMove, error) {
@@ -228,6 +229,7 @@ func resetOffsets(
 		return nil, err
 	}
 	if len(topics) == 0 {
+		move.committedOnly = true // as Kafka's --all-topics
 		for topic := range committed {
 			topics[topic] = nil
 		}
@@ -267,7 +269,7 @@ func firstUnfinished(ctx context.Context, admin *kadm.Client, group string) (map
 }
 
 // moveInTopic finds the new offsets in one topic. Moving by a number leaves out partitions without a committed offset, unless
-// they are named.
+// they are named. It warns of those that it leaves out although they have records.
 func moveInTopic(
 	ctx context.Context, kc *kgo.Client, topic string, partitions []int32, committed map[int32]int64, progress shareapi.GroupProgress, move offsetMove,
 ) ([]movedOffset, error) {
@@ -294,6 +296,7 @@ func moveInTopic(
 		}
 	}
 	var rows []movedOffset
+	var leftOut []string
 	for _, p := range slices.Sorted(maps.Keys(readable)) {
 		current, has := committed[p]
 		if !has {
@@ -301,19 +304,25 @@ func moveInTopic(
 		}
 		e, target := readable[p], targets[p]
 		switch {
+		case current < 0 && (move.committedOnly || (move.relative && !areNamed)):
+			if e.End > e.Start {
+				leftOut = append(leftOut, strconv.Itoa(int(p)))
+			}
+			continue
 		case !move.relative:
 		case current >= 0:
 			target = current + min(move.by, math.MaxInt64-current)
-		case areNamed:
-			target = e.Start + min(move.by, e.End)
 		default:
-			continue
+			target = e.Start + min(move.by, e.End)
 		}
 		row := movedOffset{Topic: topic, Partition: p, Current: current, New: min(max(target, e.Start), e.End)}
 		if progress != nil {
 			row.ResetEffect = progress.EffectOfReset(topic, p, current, row.New, e.Start)
 		}
 		rows = append(rows, row)
+	}
+	if len(leftOut) > 0 {
+		move.warn("partitions without a committed offset do not move; to move them, use --topic %s:%s", topic, strings.Join(leftOut, ","))
 	}
 	return rows, nil
 }

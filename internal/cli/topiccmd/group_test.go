@@ -55,8 +55,8 @@ func TestResetOffsetsStayWithinTheLogAndMoveOnlyWithExecute(t *testing.T) {
 	first := func(to int64) movedOffset { return movedOffset{Topic: "orders", Current: 4, New: to} }
 	second := movedOffset{Topic: "orders", Partition: 1, Current: -1, New: 10}
 	for args, want := range map[string][]movedOffset{
-		"--to start":                {first(0), {Topic: "orders", Partition: 1, Current: -1}},
-		"--to 99":                   {first(10), second},
+		"--to start":                {first(0)},
+		"--to 99":                   {first(10)},
 		"--by -100":                 {first(0)},
 		"--by 9223372036854775807":  {first(10)},
 		"--by 1 --topic orders":     {first(5)},
