@@ -139,6 +139,7 @@ func advertisedBy(l Listener, bound net.Addr) string {
 
 // otherListeners describes the listeners that a command finds by the node's Kafka address.
 func (n *tableStage) otherListeners() (found listenerapi.Listeners) {
+	found.Cluster = n.clusterID
 	if flight := n.config.Tables.Flight; n.flightAddr != nil {
 		found.Flight = &listenerapi.Listener{
 			Address: cmp.Or(n.flightAdvertised, n.flightAddr.String()), IsAdvertised: flight.Advertise != "", TLS: auth.ProtocolOf(flight.Listen).TLS(),

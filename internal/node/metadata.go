@@ -57,6 +57,7 @@ func (n *metaStage) openMeta(ctx context.Context) error {
 	}
 	n.clusterID = n.meta.ClusterID()
 	n.status.overview.Add(func(o *admin.Overview) { o.Cluster = n.clusterID })
+	n.status.readiness.Add(func(r *admin.Readiness) { r.Cluster = n.clusterID })
 	if err := n.register(ctx); err != nil {
 		return err
 	}

@@ -131,7 +131,7 @@ func (n *listenerStage) openFlight(ctx context.Context) error {
 	server := flightserver.New(flightserver.Options{
 		Tables: n.tableService, Meta: n.meta, Memory: n.memory, SQL: sqlhandler.New(n.sql, n.tableService, n.config.Version), Actions: actions,
 		ServerOptions: grpcauth.ServerOptions(n.gate(security.Flight, c.Tables.Flight.Listen, l.Addr()), n.security.Quotas(), pending),
-		TLS:           auth.ProtocolOf(c.Tables.Flight.Listen).TLS(), Finished: finished, Log: n.log,
+		TLS:           auth.ProtocolOf(c.Tables.Flight.Listen).TLS(), Cluster: n.clusterID, Finished: finished, Log: n.log,
 	})
 	n.serve("the Flight listener", func() error { return server.Serve(l) }, server.Shutdown)
 	n.showListener("flight", l.Addr(), n.flightAdvertised)

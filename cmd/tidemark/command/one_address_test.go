@@ -1,14 +1,19 @@
 package command
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark-io/tidemark/internal/cli/doctorcmd"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/listenerapi"
 	"github.com/tidemark-io/tidemark/internal/service/security/authtest"
 	"github.com/tidemark-io/tidemark/internal/testing/ports"
 )
@@ -56,7 +61,9 @@ func TestOneAddressLeadsToAllListenersOfItsServer(t *testing.T) {
 	t.Setenv("TIDEMARK_FLIGHT", otherFlight)
 	t.Setenv("TIDEMARK_REGISTRY", "http://"+otherHTTP+"/registry")
 	lists("other")
-	lists("own", "--server", kafka)
+	lists("other", "--server", kafka)
+	require.Equal(t, "warning: --server is not used, because TIDEMARK_FLIGHT is set\n", tidemark(t, "", "table", "list", "-s", kafka).Err)
+	require.Equal(t, "warning: --server is not used, because TIDEMARK_REGISTRY is set\n", tidemark(t, "", "schema", "list", "-s", kafka).Err)
 
 	t.Setenv("TIDEMARK_SERVER", "")
 	t.Setenv("TIDEMARK_FLIGHT", "")
@@ -64,6 +71,41 @@ func TestOneAddressLeadsToAllListenersOfItsServer(t *testing.T) {
 	profile := filepath.Join(t.TempDir(), "client.properties")
 	require.NoError(t, os.WriteFile(profile, []byte("bootstrap.servers="+ports.Addr(t)+","+kafka), 0o600))
 	lists("own", "--command-config", profile)
+}
+
+// leadingTo starts a Kafka listener that names the given addresses as its others, as they appear behind forwarded ports.
+func leadingTo(t *testing.T, cluster, flight, web string) string {
+	t.Helper()
+	fake, err := kfake.NewCluster(kfake.NumBrokers(1))
+	require.NoError(t, err)
+	t.Cleanup(fake.Close)
+	told, err := json.Marshal(listenerapi.Listeners{
+		Kafka: "127.0.0.1:1", Cluster: cluster, Flight: &listenerapi.Listener{Address: flight}, HTTP: &listenerapi.Listener{Address: web},
+	})
+	require.NoError(t, err)
+	fake.ControlKey(int16(kmsg.DescribeCluster), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		fake.KeepControl()
+		resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
+		resp.UnknownTags.Set(kafkaext.ListenersTag, told)
+		return resp, nil, true
+	})
+	return fake.ListenAddrs()[0]
+}
+
+func TestBehindForwardedPortsOnlyListenersOfTheSameClusterAreUsed(t *testing.T) {
+	kafka, flight, web := servingOnFreePorts(t, "", "")
+	told, err := listenerapi.Fetch(t.Context(), connectTo(t, kafka))
+	require.NoError(t, err)
+	same, other := leadingTo(t, told.Cluster, flight, web), leadingTo(t, "another", flight, web)
+
+	const refusal = " does not lead to the server at "
+	require.Regexp(t, flight+refusal+other+`(?s).*--flight HOST:PORT`, tidemark(t, "n\n1\n", "write", "stray", "--create", "-s", other).Err)
+	require.Regexp(t, web+refusal+other+`(?s).*--registry URL`, tidemark(t, `"long"`, "schema", "register", "stray", "-", "-s", other).Err)
+	found, _ := diagnosed(t, "--data-dir", t.TempDir(), "--sql=false", "-s", other)
+	require.Contains(t, found["http listener"][0].Detail, web+refusal+other)
+	for _, kind := range []string{"table", "schema"} {
+		require.NotContains(t, done(t, "", kind, "list", "-s", same), "stray")
+	}
 }
 
 func TestAServerThatTellsNoAddressesIsNotGuessedAt(t *testing.T) {
@@ -80,7 +122,7 @@ func TestAServerThatTellsNoAddressesIsNotGuessedAt(t *testing.T) {
 	require.Empty(t, found["http listener"])
 }
 
-func TestALoginFollowsTheServersAddressesOnlyWithTheSameProtection(t *testing.T) {
+func TestALoginFollowsTheServersAddresses(t *testing.T) {
 	ca := authtest.NewCA(t.TempDir())
 	identity := ca.Issue("node", authtest.Year)
 	security := []string{"--tls-cert", identity.File, "--tls-key", identity.File, "--bootstrap-user", "admin:a-long-password", "--super.users", "User:admin"}
@@ -90,7 +132,7 @@ func TestALoginFollowsTheServersAddressesOnlyWithTheSameProtection(t *testing.T)
 	mixed, _, _ := servingOnFreePorts(t, "SASL_SSL://", "SASL_PLAINTEXT://", security...)
 	for _, kind := range []string{"table", "schema"} {
 		done(t, "", kind, "list", "-s", secure)
-		require.Contains(t, tidemark(t, "", kind, "list", "-s", mixed).Err, "it has no TLS, although the Kafka listener has")
+		done(t, "", kind, "list", "-s", mixed) // over loopback
 	}
 	_, got := diagnosed(t, "--data-dir", t.TempDir(), "--sql=false", "-s", secure)
 	require.Equal(t, ExitOK, got.Code, got.Out)

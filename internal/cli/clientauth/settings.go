@@ -138,6 +138,11 @@ func (s *Settings) Kafka() (opts []kgo.Opt) {
 	})...))
 }
 
+// Anonymous returns a copy without the password or token.
+func (s *Settings) Anonymous() *Settings {
+	return &Settings{TLS: s.TLS, cas: s.cas, certificate: s.certificate, anyHostname: s.anyHostname}
+}
+
 // Flight returns the options of a Flight client.
 func (s *Settings) Flight() (opts []grpc.DialOption) {
 	if s.TLS {

@@ -3,6 +3,7 @@ package doctorcmd
 import (
 	"context"
 	"errors"
+	"net/url"
 
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/listenerapi"
@@ -40,12 +41,22 @@ func examineNamed(ctx context.Context, client *kclient.Flags, withHTTP bool) []F
 	case errors.Is(err, listenerapi.ErrOff):
 		return findings
 	}
+	const notChecked = "not checked, because %v; name it with --http-listen"
 	if err != nil {
-		return append(findings, warn(httpCheck, "not checked, because %v; name it with --http-listen", err))
+		return append(findings, warn(httpCheck, notChecked, err))
 	}
 	scheme := "http"
 	if node.HTTP.TLS {
 		scheme = "https"
+	}
+	asking, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	err = listenerapi.CheckHTTP(asking, probeTransport(), &url.URL{Scheme: scheme, Host: address}, node.Cluster)
+	switch {
+	case errors.Is(err, listenerapi.ErrOtherServer):
+		return append(findings, warn(httpCheck, notChecked, node.Misrouted(address)))
+	case err != nil:
+		return append(findings, fail(httpCheck, "%s: %v", address, err))
 	}
 	return append(findings, examineReadiness(ctx, scheme, address))
 }

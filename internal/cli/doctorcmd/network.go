@@ -177,6 +177,11 @@ func resolves(ctx context.Context, address string) Finding {
 
 const httpCheck = "http listener"
 
+// probeTransport is for requests that carry no secret. The certificate has a check of its own.
+func probeTransport() *http.Transport {
+	return &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+}
+
 // examineHTTP checks the HTTP listener.
 func examineHTTP(ctx context.Context, s config.Server) Finding {
 	local := localAddress(s.HTTP)
@@ -223,8 +228,7 @@ func get(ctx context.Context, url string) (status int, text string, err error) {
 	if err != nil {
 		return 0, "", err
 	}
-	// The request carries no secret, and the certificate has a check of its own.
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	client := http.Client{Transport: probeTransport()}
 	resp, err := client.Do(req)
 	if err != nil {
 		return 0, "", err

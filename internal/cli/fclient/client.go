@@ -4,6 +4,7 @@ package fclient
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -19,11 +20,13 @@ import (
 	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
 	"github.com/tidemark-io/tidemark/internal/cli/kclient"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/listenerapi"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 const (
+	variable       = "TIDEMARK_FLIGHT"
 	defaultPort    = "9123"
 	localAddress   = "127.0.0.1:" + defaultPort
 	connectTimeout = 15 * time.Second
@@ -40,7 +43,7 @@ type Flags struct {
 func AddFlags(c *cobra.Command) *Flags {
 	f := &Flags{server: kclient.AddFlags(c)}
 	c.PersistentFlags().StringVar(&f.address, "flight", "",
-		"the server's Flight listener, or several with commas (default that of --server, $TIDEMARK_FLIGHT, that of $TIDEMARK_SERVER, or "+localAddress+")")
+		"the server's Flight listener, or several with commas (default $"+variable+", that of --server, or "+localAddress+")")
 	cli.NameValue(c.PersistentFlags(), "flight", "HOST:PORT")
 	return f
 }
@@ -61,30 +64,47 @@ func withPorts(addresses string) string {
 }
 
 // connect checks that a server answers, so that a wrong address is reported before any file is read.
-func (f *Flags) connect(ctx context.Context) (*tableclient.Client, error) {
+func (f *Flags) connect(c *cobra.Command) (*tableclient.Client, error) {
+	ctx := c.Context()
 	settings, err := f.server.Login()
 	if err != nil {
 		return nil, err
 	}
-	named := f.address
-	if named == "" && !f.server.IsOnCommandLine() {
-		named = os.Getenv("TIDEMARK_FLIGHT")
+	named := cmp.Or(f.address, os.Getenv(variable))
+	if named != f.address {
+		f.server.WarnOverridden(c, variable)
 	}
 	if named != "" || !f.server.IsNamed() {
 		return dial(ctx, withPorts(cmp.Or(named, localAddress)), settings)
 	}
-	const remedy = "%w\nTo name the Flight listener yourself, use --flight HOST:PORT or TIDEMARK_FLIGHT."
+	address, settings, err := f.find(ctx, *settings)
+	if err != nil {
+		return nil, fmt.Errorf("%w\nTo name the Flight listener yourself, use --flight HOST:PORT or "+variable+".", err)
+	}
+	return dial(ctx, address, settings)
+}
+
+// find asks the server for its Flight listener, and returns the address and the settings for it.
+func (f *Flags) find(ctx context.Context, settings clientauth.Settings) (string, *clientauth.Settings, error) {
 	node, err := f.server.FindNode(ctx)
 	if err != nil {
-		return nil, fmt.Errorf(remedy, err)
+		return "", nil, err
 	}
 	address, err := node.Reach(node.Flight, "Flight listener")
 	if err != nil {
-		return nil, fmt.Errorf(remedy, err)
+		return "", nil, err
 	}
-	forFlight := *settings
-	forFlight.TLS = node.Flight.TLS
-	return dial(ctx, address, &forFlight)
+	settings.TLS = node.Flight.TLS
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	err = listenerapi.CheckFlight(ctx, address, node.Cluster, settings.Anonymous().Flight()...)
+	switch {
+	case errors.Is(err, listenerapi.ErrOtherServer):
+		return "", nil, node.Misrouted(address)
+	case err != nil:
+		return "", nil, fmt.Errorf("cannot reach %s, the Flight listener of the server at %s: %w", address, node.Dialed, err)
+	}
+	return address, &settings, nil
 }
 
 func dial(ctx context.Context, address string, settings *clientauth.Settings) (*tableclient.Client, error) {
@@ -116,7 +136,7 @@ func (f *Flags) AddStaleReads(c *cobra.Command) {
 
 // With runs do with a connected client, and prints the warnings of its calls.
 func (f *Flags) With(c *cobra.Command, do func(context.Context, *tableclient.Client) error) error {
-	client, err := f.connect(c.Context())
+	client, err := f.connect(c)
 	if err != nil {
 		return err
 	}

@@ -10,8 +10,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/cli"
 	"github.com/tidemark-io/tidemark/internal/cli/clientauth"
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/listenerapi"
 )
@@ -63,18 +65,29 @@ var errWithoutTLS = errors.New("it has no TLS, although the Kafka listener has")
 
 // Reach returns the HOST:PORT of one of the node's listeners, for a client that sends its login there. what names it in errors.
 func (n *Node) Reach(l *listenerapi.Listener, what string) (address string, err error) {
+	address, err = n.To(l)
 	switch {
 	case n.Unknown != nil:
 		err = n.Unknown
-	case l != nil && n.hasTLS && !l.TLS:
+	case err == nil && n.hasTLS && !l.TLS && !listenerapi.IsLoopback(address):
 		err = errWithoutTLS
-	default:
-		address, err = n.To(l)
 	}
 	if err != nil {
 		return "", fmt.Errorf("cannot use the %s of the server at %s: %w", what, n.Dialed, err)
 	}
 	return address, nil
+}
+
+// Misrouted is the error for an address of [Node.Reach] at which another server answers.
+func (n *Node) Misrouted(address string) error {
+	return fmt.Errorf("%s does not lead to the server at %s: %w", address, n.Dialed, listenerapi.ErrOtherServer)
+}
+
+// WarnOverridden tells the user, if --server was given, that a variable decides in its place.
+func (f *Flags) WarnOverridden(c *cobra.Command, variable string) {
+	if f.IsOnCommandLine() {
+		cli.Warnf(c, "--server is not used, because %s is set", variable)
+	}
 }
 
 // localHosts has the dialed addresses that are on this machine as its keys.

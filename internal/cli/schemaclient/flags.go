@@ -6,8 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -31,54 +33,74 @@ func (f *Flags) Add(c *cobra.Command) {
 	c.PersistentFlags().StringVar(&f.url, "registry", "", "the URL of the schema registry (default $"+urlVariable+", or the server's own)")
 }
 
-// ForRecords returns a client of the registry that has the schemas of a server's records. That may be another service, so the
-// variable counts even beside --server.
+// ForRecords returns a client of the registry that has the schemas of a server's records. That may be another service.
 func (f *Flags) ForRecords(c *cobra.Command, server *kclient.Flags) (*registryclient.Client, error) {
 	if named := cmp.Or(f.url, os.Getenv(urlVariable)); named != "" {
 		return clientOf(c, server, named)
 	}
-	address, err := find(c.Context(), server)
+	client, err := find(c.Context(), server)
 	if errors.Is(err, listenerapi.ErrUnsupported) && !server.IsNamed() {
-		address, err = localURL, nil
+		return clientOf(c, server, localURL)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return clientOf(c, server, address)
+	return client, err
 }
 
 // Client returns a client for a command that needs only the registry.
 func (f *Flags) Client(c *cobra.Command, server *kclient.Flags) (*registryclient.Client, error) {
-	named := f.url
-	if named == "" && !server.IsOnCommandLine() {
-		named = os.Getenv(urlVariable)
+	named := cmp.Or(f.url, os.Getenv(urlVariable))
+	if named != f.url {
+		server.WarnOverridden(c, urlVariable)
 	}
 	if named != "" || !server.IsNamed() {
 		return clientOf(c, server, cmp.Or(named, localURL))
 	}
-	address, err := find(c.Context(), server)
-	if err != nil {
-		return nil, err
-	}
-	return clientOf(c, server, address)
+	return find(c.Context(), server)
 }
 
-// find asks a server for the URL of its registry.
-func find(ctx context.Context, server *kclient.Flags) (string, error) {
-	const remedy = "%w\nTo name the schema registry yourself, use --registry URL or " + urlVariable + "."
+const remedy = "%w\nTo name the schema registry yourself, use --registry URL or " + urlVariable + "."
+
+// find asks a server for its registry.
+func find(ctx context.Context, server *kclient.Flags) (*registryclient.Client, error) {
 	node, err := server.FindNode(ctx)
 	if err != nil {
-		return "", fmt.Errorf(remedy, err)
+		return nil, fmt.Errorf(remedy, err)
 	}
 	address, err := node.Reach(node.HTTP, "HTTP listener")
 	if err != nil {
-		return "", fmt.Errorf(remedy, err)
+		return nil, fmt.Errorf(remedy, err)
 	}
-	found := url.URL{Scheme: "http", Host: address, Path: path}
+	found := &url.URL{Scheme: "http", Host: address, Path: path}
 	if node.HTTP.TLS {
 		found.Scheme = "https"
 	}
-	return found.String(), nil
+	login, _ := server.Login() // read before connecting
+	client := login.HTTP(found)
+	client.Transport = &checkedTransport{node: node, anonymous: login.Anonymous().HTTP(found).Transport, next: client.Transport}
+	return registryclient.New(found.String(), client), nil
+}
+
+// checkedTransport sends nothing before it knows that the listener belongs to the node's cluster. It asks only then, because most
+// records need no registry.
+type checkedTransport struct {
+	node            *kclient.Node
+	anonymous, next http.RoundTripper
+	isChecked       atomic.Bool
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t *checkedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if t.isChecked.Load() {
+		return t.next.RoundTrip(r)
+	}
+	err := listenerapi.CheckHTTP(r.Context(), t.anonymous, r.URL, t.node.Cluster)
+	if errors.Is(err, listenerapi.ErrOtherServer) {
+		err = fmt.Errorf(remedy, t.node.Misrouted(r.URL.Host))
+	}
+	if err != nil {
+		return nil, err
+	}
+	t.isChecked.Store(true)
+	return t.next.RoundTrip(r)
 }
 
 // clientOf returns a client that logs in with the command's login. It does not connect.

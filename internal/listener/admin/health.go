@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/listenerapi"
 )
 
 // healthAnswer is the body of /healthz.
@@ -38,6 +40,9 @@ func inSync(status Status) http.Handler {
 func probe(status Status, behind func(Readiness) bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		readiness := status.Readiness()
+		if asked := r.Header.Get(listenerapi.ClusterHeader); asked != "" && asked == readiness.Cluster {
+			w.Header().Set(listenerapi.ClusterHeader, asked)
+		}
 		if readiness.Ready && behind(readiness) {
 			readiness.Ready, readiness.Phase = false, "replicas are catching up"
 		}

@@ -35,6 +35,8 @@ type Readiness struct {
 	Done  int    `json:"done,omitempty"`  // steps of the phase that are done
 	Total int    `json:"total,omitempty"` // steps of the phase; 0 when it has none
 	Node  int32  `json:"node"`
+	// Cluster is the cluster's id. It is only confirmed to a caller who knows it.
+	Cluster string `json:"-"`
 	// Opening names some of the partitions that are being opened: those whose recovery has taken longest.
 	Opening []string `json:"opening,omitempty"`
 	// Failed names the partitions that accept no records because their disk failed.

@@ -33,6 +33,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/bufpool"
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
+	"github.com/tidemark-io/tidemark/internal/format/kafkaext/listenerapi"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver/flightlimit"
 	"github.com/tidemark-io/tidemark/internal/listener/flightserver/sqlhandler"
@@ -48,6 +49,8 @@ type Options struct {
 	SQL *sqlhandler.Handler
 	// TLS says that clients reach the nodes over TLS.
 	TLS bool
+	// Cluster is the id that the health check confirms.
+	Cluster string
 	// Memory bounds the messages being received, and the decompressed size of the large batches in progress.
 	Memory memplan.Plan
 	// ServerOptions add credentials and interceptors, which put the caller's session into the context.
@@ -99,6 +102,7 @@ func newServer(o Options, offer func(*service) flightpb.FlightServiceServer) *Se
 	flightpb.RegisterFlightServiceServer(registrar, offer(s))
 	grpc_health_v1.RegisterHealthServer(registrar, server.health)
 	server.health.SetServingStatus("arrow.flight.protocol.FlightService", grpc_health_v1.HealthCheckResponse_SERVING)
+	server.health.SetServingStatus(listenerapi.HealthService(o.Cluster), grpc_health_v1.HealthCheckResponse_SERVING)
 	return server
 }
 

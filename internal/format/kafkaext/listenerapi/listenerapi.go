@@ -16,9 +16,11 @@ import (
 // Listeners are those of one node. One that is off is nil.
 type Listeners struct {
 	// Kafka is the HOST:PORT of the node's end of the connection that asks.
-	Kafka  string    `json:"kafka"`
-	Flight *Listener `json:"flight,omitempty"`
-	HTTP   *Listener `json:"http,omitempty"`
+	Kafka string `json:"kafka"`
+	// Cluster is the id by which the other listeners are recognized.
+	Cluster string    `json:"cluster"`
+	Flight  *Listener `json:"flight,omitempty"`
+	HTTP    *Listener `json:"http,omitempty"`
 }
 
 // Listener says where and how a node listens.
@@ -53,26 +55,29 @@ type Route struct {
 	IsLocal bool
 }
 
-// To returns the HOST:PORT at which the client reaches another listener of the node. It fails where that address could lead to
-// another server.
+// To returns the HOST:PORT at which the client reaches another listener of the node. If ports are forwarded, another server
+// may listen there: check that with [CheckFlight] or [CheckHTTP].
 func (r Route) To(l *Listener) (string, error) {
 	if l == nil {
 		return "", ErrOff
 	}
 	host, port, err := net.SplitHostPort(l.Address)
-	dialedHost, dialedPort, dialedErr := net.SplitHostPort(r.Dialed)
-	arrivedHost, arrivedPort, arrivedErr := net.SplitHostPort(r.Arrived)
+	dialedHost, _, dialedErr := net.SplitHostPort(r.Dialed)
+	arrivedHost, _, arrivedErr := net.SplitHostPort(r.Arrived)
 	if err := errors.Join(err, dialedErr, arrivedErr); err != nil {
 		return "", err
 	}
-	ip := net.ParseIP(host)
 	switch {
-	case !l.IsAdvertised && dialedPort != arrivedPort:
-		return "", fmt.Errorf("port %s is forwarded to its port %s, so its port %s may have another number here too", dialedPort, arrivedPort, port)
-	case host == "", ip.IsUnspecified(), !l.IsAdvertised && host == arrivedHost:
+	case host == "", net.ParseIP(host).IsUnspecified(), !l.IsAdvertised && host == arrivedHost:
 		return net.JoinHostPort(dialedHost, port), nil // a certificate has the name that the user knows
-	case !r.IsLocal && (ip.IsLoopback() || host == "localhost"):
+	case !r.IsLocal && IsLoopback(l.Address):
 		return "", fmt.Errorf("it is at %s, which only the server's own machine can reach", l.Address)
 	}
 	return l.Address, nil
+}
+
+// IsLoopback reports whether a HOST:PORT leads to the machine that dials it.
+func IsLoopback(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
