@@ -34,7 +34,12 @@ func (rf *Refills) CheckPlan(ctx context.Context, plan rebuild.Plan) (notes []st
 	}
 	for _, d := range rf.definitions.index().byTable[plan.Table.Name] {
 		if d.Refills != "" {
-			if plan.IsInPlace && plan.Table.Lifecycle.Phase.IsRebuilding() {
+			switch {
+			case !plan.IsInPlace || !plan.Table.Lifecycle.Phase.IsRebuilding():
+			case len(plan.Shape.Drop)+len(plan.Shape.Rename) > 0:
+				return nil, tableservice.Errorf(tableservice.Precondition, "ingestion %q is being rebuilt, and the swap would undo a rename or a drop; "+
+					"wait, or run 'tidemark ingest rebuild %[1]s --cancel'", d.Refills)
+			default:
 				notes = append(notes, fmt.Sprintf("Ingestion %q is being rebuilt, and its new table does not get this change. Repeat it after the swap.", d.Refills))
 			}
 			continue

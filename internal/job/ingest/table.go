@@ -9,7 +9,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
@@ -205,6 +204,9 @@ func (r *run) fit(ctx context.Context, table *tablecatalog.Table, records []conv
 			return plan{}, err
 		}
 	}
+	if !r.worker.formerNames(table).Equal(former) { // the rows have the names from before that
+		return r.convert(ctx, group{records: records})
+	}
 	changes.Rows = fitting
 	changes.Conform(table.Newest().Schema, table.Options.PrimaryKey)
 	batch, err := r.converter.Assemble(ctx, records, changes, table.Newest().Schema, table.Options.PrimaryKey)
@@ -233,10 +235,8 @@ func (s storedTable) table() (*tablecatalog.Table, error) {
 
 // alter uses the action that needs fewer rights if it can.
 func (s storedTable) alter(ctx context.Context, table *tablecatalog.Table, growth *convert.Growth) error {
-	name := protocol.Named{Name: table.Name}
 	if table.Options.AddColumns && !growth.Widens {
-		_, err := s.o.Tables.DDL.AddColumns(ctx, flightrpc.AddColumns{Named: name, Schema: protocol.Schema{Schema: growth.Input}})
-		return err
+		return s.o.Tables.DDL.AddColumnsAsPlanned(ctx, table, growth.Input)
 	}
 	if table.Options.AddColumns && growth.Inferred {
 		if err := auth.Authorize(ctx, auth.Write, auth.Topic(s.def.Table)); err != nil {
@@ -244,7 +244,7 @@ func (s storedTable) alter(ctx context.Context, table *tablecatalog.Table, growt
 		}
 		ctx = auth.WithoutSession(ctx)
 	}
-	_, err := s.o.Tables.DDL.AlterTable(ctx, flightrpc.AlterTable{Named: name, Alteration: growth.Alteration})
+	err := s.o.Tables.DDL.AlterAsPlanned(ctx, table, growth.Alteration)
 	if err == nil {
 		return nil
 	}

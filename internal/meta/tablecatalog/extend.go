@@ -14,7 +14,8 @@ import (
 )
 
 // Extend adds the columns and struct fields of a write's input that a table lacks, and gives those of type null the input's
-// type. It needs the option AddColumns. Input that would not match the result changes nothing.
+// type. It needs the option AddColumns. Input that would not match the result changes nothing. It fails with
+// [meta.SchemaConflict] if a column was renamed or dropped since t was looked up, since the input might bring that back.
 func (c *Catalog) Extend(ctx context.Context, t *Table, input *arrow.Schema) (*Table, error) {
 	for {
 		if !t.Options.AddColumns {
@@ -46,8 +47,13 @@ func (c *Catalog) Extend(ctx context.Context, t *Table, input *arrow.Schema) (*T
 		if !errors.Is(err, meta.SchemaConflict) {
 			return nil, err
 		}
-		if t, err = c.ByID(t.ID); err != nil { // another writer was first
+		latest, err := c.ByID(t.ID) // another writer was first
+		if err != nil {
 			return nil, err
 		}
+		if err := latest.CheckNamesUnchanged(t); err != nil {
+			return nil, err
+		}
+		t = latest
 	}
 }

@@ -2,6 +2,7 @@ package tablecatalog
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/format/table/formernames"
@@ -37,6 +38,14 @@ func (t *Table) Lineage() routing.Lineage {
 // which may be zero. It takes time for each version of the schema.
 func (t *Table) FormerNames(shape protocol.Reshape) formernames.Names {
 	return formernames.History{Versions: t.Versions, Inherited: t.Lifecycle.FormerNames, Predecessors: t.Lifecycle.Predecessors}.After(shape)
+}
+
+// CheckNamesUnchanged fails with [meta.SchemaConflict] unless t is a version of the table earlier, with the same renames and drops.
+func (t *Table) CheckNamesUnchanged(earlier *Table) error {
+	if t.ID == earlier.ID && t.FormerNames(protocol.Reshape{}).Equal(earlier.FormerNames(protocol.Reshape{})) {
+		return nil
+	}
+	return fmt.Errorf("table %q was altered at the same time: %w", t.Name, meta.SchemaConflict)
 }
 
 // InheritedNames returns the [Lifecycle.FormerNames] of the table that a rebuild makes of old.

@@ -21,11 +21,18 @@ import (
 // AlterTable changes a table's columns or options. Before a column gets a type that may not hold all its values, they are read.
 // So are the times and decimals of a table that gets a lake, and _rest before a client drops a column.
 func (s *DDL) AlterTable(ctx context.Context, body flightrpc.AlterTable) (*protocol.Table, error) {
-	return s.alterTable(ctx, body, false)
+	return s.alterTable(ctx, body, nil, false)
 }
 
-// alterTable involves the jobs that fill the table only for a client, since their own changes come here too.
-func (s *DDL) alterTable(ctx context.Context, body flightrpc.AlterTable, isForClient bool) (*protocol.Table, error) {
+// AlterAsPlanned is [DDL.AlterTable] for a change that a job has worked out for a version of a table. It fails with the kind
+// Aborted if a column was renamed or dropped since, which the change might undo.
+func (s *DDL) AlterAsPlanned(ctx context.Context, planned *tablecatalog.Table, a protocol.Alteration) error {
+	_, err := s.alterTable(ctx, flightrpc.AlterTable{Named: protocol.Named{Name: planned.Name}, Alteration: a}, planned, false)
+	return err
+}
+
+// alterTable involves the jobs that fill the table only for a client, since their own changes come here too. planned may be nil.
+func (s *DDL) alterTable(ctx context.Context, body flightrpc.AlterTable, planned *tablecatalog.Table, isForClient bool) (*protocol.Table, error) {
 	wantsLake := valueOr(body.Lake, false)
 	if body.Widen.Schema == nil && !wantsLake && (len(body.Drop) == 0 || !isForClient) {
 		var cancel context.CancelFunc
@@ -45,6 +52,11 @@ func (s *DDL) alterTable(ctx context.Context, body flightrpc.AlterTable, isForCl
 	t, err := s.access.table(ctx, call, body.Name)
 	if err != nil {
 		return nil, err
+	}
+	if planned != nil {
+		if err := t.CheckNamesUnchanged(planned); err != nil {
+			return nil, err
+		}
 	}
 	if err := checkNoView(s.catalog, t); err != nil && call != alterOptions && t.Lifecycle.Phase != tablecatalog.Staged {
 		return nil, err
@@ -108,7 +120,7 @@ func (s *DDL) AlterForClient(ctx context.Context, body flightrpc.AlterTable) (*p
 		}
 		return nil, Errorf(Precondition, "table %q is filled by a rebuild; alter %q", t.Name, t.Lifecycle.Owner)
 	}
-	return s.alterTable(ctx, body, true)
+	return s.alterTable(ctx, body, nil, true)
 }
 
 // AddColumns extends a table that has the option for it, so that it takes rows of the given schema.
@@ -124,6 +136,19 @@ func (s *DDL) AddColumns(ctx context.Context, body flightrpc.AddColumns) (*proto
 		return nil, err
 	}
 	return s.listing.describe(body.Name)
+}
+
+// AddColumnsAsPlanned is [DDL.AddColumns] with the condition of [DDL.AlterAsPlanned].
+func (s *DDL) AddColumnsAsPlanned(ctx context.Context, planned *tablecatalog.Table, input *arrow.Schema) error {
+	t, err := s.access.table(ctx, flightrpc.ActionAddColumns, planned.Name)
+	if err != nil {
+		return err
+	}
+	if err := t.CheckNamesUnchanged(planned); err != nil {
+		return err
+	}
+	_, err = extend(ctx, s.catalog, t, input)
+	return err
 }
 
 func extend(ctx context.Context, catalog *tablecatalog.Catalog, t *tablecatalog.Table, input *arrow.Schema) (*tablecatalog.Table, error) {
