@@ -16,23 +16,29 @@ import (
 // An ingestion has ended if it had stored all records of its topic when that was deleted. Its table is then complete. A worker
 // cannot tell that afterwards, so whoever deletes a topic first notes where it ends. Without that note, the ingestion is failing.
 
-// noteEndsTimeout bounds the delay of a deletion.
-const noteEndsTimeout = 5 * time.Second
+// The delay of a deletion is at most noteEndsTimeout, and noteEndsTimeoutEach more for each ingestion.
+const (
+	noteEndsTimeout     = 5 * time.Second
+	noteEndsTimeoutEach = 20 * time.Millisecond
+)
 
-// NoteTopicEnds must run just before topics are deleted. It needs no rights, and only logs its failures.
+// NoteTopicEnds must run just before topics are deleted. It needs no rights, and only logs its failures. Like the deletion,
+// it goes on after ctx has ended.
 func (s *Service) NoteTopicEnds(ctx context.Context, topics []meta.TopicID) {
 	if s.o.Meta.View().Level() < meta.LevelRelease0120 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, noteEndsTimeout)
-	defer cancel()
 	x := s.definitions.index()
+	var readers []*definition
+	for _, topic := range topics {
+		readers = append(readers, x.byTopic[topic]...)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteEndsTimeout+time.Duration(len(readers))*noteEndsTimeoutEach)
+	defer cancel()
 	var notes errgroup.Group
 	notes.SetLimit(concurrentCalls)
-	for _, topic := range topics {
-		for _, d := range x.byTopic[topic] {
-			notes.Go(func() error { return s.noteEnds(ctx, d) })
-		}
+	for _, d := range readers {
+		notes.Go(func() error { return s.noteEnds(ctx, d) })
 	}
 	if err := notes.Wait(); err != nil {
 		s.o.Log.Warn("an ingestion will not know whether it has stored all records of its deleted topic", "error", err)

@@ -3,7 +3,9 @@ package ingest
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -24,19 +26,69 @@ type anyone struct{ tablejob.Identities }
 
 func (anyone) Identify(*auth.Session) (none security.Identity) { return none }
 
+// newBareService returns one that has only the metadata.
+func newBareService(log *meta.Log) *Service {
+	s := New(Options{Env: tablejob.Env{
+		Meta: log, Catalog: tablecatalog.New(log, tablecatalog.Options{}), Identities: anyone{}, Log: slog.New(slog.DiscardHandler), Now: time.Now,
+	}})
+	s.lifecycle.Describe = nil // which needs a broker
+	return s
+}
+
+// A worker may store rows under any settings that it gets to see, also those of an alteration that was reported as failed.
+func TestEveryOrderOfAlterationsKeepsTheSettingsForAReplay(t *testing.T) {
+	orders.Explore(t, orders.Bound{Faults: 2}, func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		a, b := newBareService(w.OpenLog("A", metadata)), newBareService(w.OpenLog("B", metadata))
+		w.Prepare("an ingestion has a table", func(ctx context.Context) {
+			member, err := meta.Join(ctx, a.o.Meta, meta.MemberOptions{})
+			require.NoError(w.T, err)
+			defer member.Close()
+			require.NoError(w.T, member.Upgrade(ctx))
+			d := &definition{Name: "i", Topic: "t", Table: "db.rows", Exclude: []string{"first"}, TableID: 1}
+			require.NoError(w.T, a.definitions.store(ctx, d))
+		})
+		inForce := make([]string, 5) // each step has an element of its own
+		inForce[0] = "first"
+		alter := func(s *Service, at int, field string) func(context.Context) {
+			return func(ctx context.Context) {
+				if _, err := s.Alter(ctx, excluding(field)); err == nil {
+					inForce[at] = field
+				}
+			}
+		}
+		w.Step("A", "alters it", alter(a, 1, "second"))
+		w.Step("B", "alters it", alter(b, 2, "third"))
+		w.Step("B", "starts a worker", func(ctx context.Context) {
+			if d, err := b.definitions.find(ctx, "i"); err == nil {
+				inForce[3] = d.Exclude[0]
+			}
+		})
+		w.Step("A", "alters it again", alter(a, 4, "fourth"))
+		w.Settle()
+		w.Prepare("a replay begins", func(ctx context.Context) {
+			d, err := a.definitions.find(ctx, "i")
+			require.NoError(w.T, err)
+			known := slices.Clone(d.Exclude)
+			if d.FormerSettings != nil {
+				for _, settings := range d.FormerSettings.Keys {
+					known = append(known, settings.Exclude...)
+				}
+			}
+			for _, field := range inForce {
+				if (field != "" || !w.HasSchedule()) && !slices.Contains(known, field) {
+					w.Failf("the replay knows the exclusions %q, and not %q", known, field)
+				}
+			}
+		})
+	})
+}
+
 // A runs the pattern's worker, and B serves the user.
 func TestEveryOrderOfANewMemberAndTheResumeOfItsPattern(t *testing.T) {
 	orders.Explore(t, orders.Bound{Faults: 2}, func(w *orders.World) {
 		metadata := metatest.NewMemory("test")
-		connect := func(node string) *Service {
-			log := w.OpenLog(node, metadata)
-			s := New(Options{Env: tablejob.Env{
-				Meta: log, Catalog: tablecatalog.New(log, tablecatalog.Options{}), Identities: anyone{}, Log: slog.New(slog.DiscardHandler),
-			}})
-			s.lifecycle.Describe = nil // which needs a broker
-			return s
-		}
-		owner, server := connect("A"), connect("B")
+		owner, server := newBareService(w.OpenLog("A", metadata)), newBareService(w.OpenLog("B", metadata))
 		addMember := func(ctx context.Context) error {
 			pattern, err := owner.definitions.find(ctx, "i")
 			require.NoError(w.T, err)

@@ -41,6 +41,8 @@ func TestIngest_AnIngestionThatWasBehindFailsWithoutItsTopic(t *testing.T) {
 		r.stopped(protocol.IngestionFailing, "was deleted")
 		_, err := r.tables.Count(r.ctx, "rows", "")
 		require.ErrorContains(t, err, "out of date")
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		r.must(r.tables.Count(r.ctx, "rows", ""))
 	})
 }
 
