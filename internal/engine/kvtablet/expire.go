@@ -129,7 +129,7 @@ func (p *expiryPass) read(from []byte) (visit, error) {
 	v := visit{from: from, oldestMs: neverMs}
 	err := p.life.use(func() error {
 		return p.rows.iterate(p.rows.currentRows, func(it *iterator) error {
-			times := p.rows.newTimeReader(p.ttl.Field)
+			times := p.rows.newTimeReader(p.ttl.Field, p.o.Now())
 			ok := it.SeekGE(from)
 			if ok {
 				v.first = bytes.Clone(it.Key())
@@ -217,7 +217,9 @@ func (c *changelog) ignoreUnexpired(w Write, entries []entry, entryOf, stored []
 		return w, ErrExpiryPaused
 	}
 	ttl := c.o.RowTTL()
-	times, cutoffMs := c.rows.newTimeReader(ttl.Field), ttl.cutoffMs(c.o.Now())
+	now := c.o.Now()
+	times := c.rows.newTimeReader(ttl.Field, now)
+	cutoffMs := ttl.cutoffMs(now)
 	w.Changes = slices.Clone(w.Changes)
 	for row, at := range entryOf {
 		ms, err := times.timeOf(entries[at].value)

@@ -218,6 +218,42 @@ func TestExpiry_RowsAgeAlthoughCommitTimesLieInTheFuture(t *testing.T) {
 	require.Equal(t, "1", r.keys())
 }
 
+func TestExpiry_RowsThatAreWrittenWhileItIsPausedAgeAlthoughCommitTimesLieInTheFuture(t *testing.T) {
+	r := newExpiringRig(t, protocol.Options{}, byLastWrite)
+	r.pass(1000 * time.Hour)
+	r.writeNow(1)
+	r.pass(-1000 * time.Hour)
+	r.isPaused.Store(true)
+	r.writeNow(1)
+	r.isPaused.Store(false)
+	r.pass(2 * time.Hour)
+	r.expire()
+	require.Empty(t, r.keys())
+}
+
+func TestExpiry_ABucketThatOpensWhileTheClockIsBehindKeepsTheAgesOfItsRows(t *testing.T) {
+	for name, ttl := range map[string]RowTTL{"rows with write times": byLastWrite, "rows from before the TTL": {}} {
+		r := newExpiringRig(t, protocol.Options{}, ttl)
+		r.pass(1000 * time.Hour)
+		r.writeNow(1)
+		require.NoError(t, r.Snapshot(t.Context()))
+		r.writeNow(2) // which is replayed
+		r.ttl.Store(&byLastWrite)
+		r.pass(-1000 * time.Hour)
+		require.NoError(t, r.reopen())
+		require.NoError(t, r.Snapshot(t.Context()))
+
+		r.pass(1000*time.Hour + 50*time.Minute)
+		require.NoError(t, r.reopen())
+		r.expire()
+		require.Equal(t, "1 2", r.keys(), name)
+		require.False(t, r.MayHaveExpired(0), name)
+		r.pass(11 * time.Minute)
+		r.expire()
+		require.Empty(t, r.keys(), name)
+	}
+}
+
 func TestExpiry_TimesOfEveryTypeAreInMilliseconds(t *testing.T) {
 	const dayMs = 86_400_000
 	for _, c := range []struct {

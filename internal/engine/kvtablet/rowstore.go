@@ -42,8 +42,8 @@ type rowStore struct {
 	sweepFrom []byte // the next key to check for an expired tombstone; only the applier uses it
 
 	times timeIndex // covers all rows that are applied
-	// undatedMs is a time, in ms since 1970, after which no row was written that is stored without its write time.
-	undatedMs atomic.Int64
+	// undated is a time after which no row was written that is stored without its write time.
+	undated atomic.Pointer[writeTime]
 }
 
 // startAt says that the database has the rows of a snapshot. It comes before any other use.

@@ -39,17 +39,42 @@ func (ttl RowTTL) cutoffMs(now time.Time) int64 { return now.UnixMilli() - ttl.A
 // storesWriteTimes reports whether each row that is applied gets one more cell after its columns, with the time of its write.
 func (ttl RowTTL) storesWriteTimes() bool { return ttl.IsSet() && ttl.Field == LastWrite }
 
-// writeTime returns the time of a change with a commit time. After a clock was far ahead, all commit times lie in the future.
-func (o *Options) writeTime(commitMs int64) int64 {
-	if o.MayExpire() {
-		return min(commitMs, o.Now().UnixMilli())
+// writeTime is when a change was made. If its commit time lies in the future, either an earlier clock was ahead, or the present one is
+// behind. So, as in a log, the change ages from when it was first seen, but only until the clock reaches its commit time.
+type writeTime struct {
+	CommitMs int64 `json:"commit_ms"`
+	// SeenMs is not after CommitMs.
+	SeenMs int64 `json:"seen_ms"`
+}
+
+func newWriteTime(commitMs int64, now time.Time) writeTime {
+	return writeTime{CommitMs: commitMs, SeenMs: min(commitMs, now.UnixMilli())}
+}
+
+// asOf returns the time from which the change ages.
+func (w writeTime) asOf(now time.Time) int64 {
+	if w.CommitMs > now.UnixMilli() {
+		return w.SeenMs
 	}
-	return commitMs
+	return w.CommitMs
+}
+
+// encode leaves SeenMs out if it equals CommitMs.
+func (w writeTime) encode() []byte {
+	cell := binary.LittleEndian.AppendUint64(nil, uint64(w.CommitMs))
+	if w.SeenMs == w.CommitMs {
+		return cell
+	}
+	return binary.LittleEndian.AppendUint64(cell, uint64(w.SeenMs))
+}
+
+func decodeWriteTime(cell []byte) writeTime {
+	return writeTime{CommitMs: int64(binary.LittleEndian.Uint64(cell)), SeenMs: int64(binary.LittleEndian.Uint64(cell[len(cell)-8:]))}
 }
 
 // withWriteTime returns the entries with the cell of a write time after each row.
-func withWriteTime(entries []entry, ms int64) []entry {
-	cell := rowcodec.AppendCell(nil, binary.LittleEndian.AppendUint64(nil, uint64(ms)))
+func withWriteTime(entries []entry, written writeTime) []entry {
+	cell := rowcodec.AppendCell(nil, written.encode())
 	dated := slices.Clone(entries)
 	values := make([]byte, 0, entryBytes(entries)+len(entries)*len(cell))
 	for i, e := range entries {
@@ -81,13 +106,14 @@ type timeReader struct {
 	field     int32
 	position  int // of the field in the newest schema, or -1
 	undatedMs int64
+	now       time.Time
 }
 
-// newTimeReader must be called after the values or their iterator were read, so that it knows their versions and rowStore.undatedMs
-// covers them.
-func (r *rowStore) newTimeReader(field int32) *timeReader {
+// newTimeReader must be called after the values or their iterator were read, so that it knows their versions and rowStore.undated
+// covers them. Its times must be compared with a cutoff of the same moment.
+func (r *rowStore) newTimeReader(field int32, now time.Time) *timeReader {
 	rows := newRowSet(r.o.Versions())
-	return &timeReader{rows: rows, field: field, position: slices.Index(rows.newest.Fields, field), undatedMs: r.undatedMs.Load()}
+	return &timeReader{rows: rows, field: field, position: slices.Index(rows.newest.Fields, field), undatedMs: r.undated.Load().asOf(now), now: now}
 }
 
 // timeOf takes a stored value, which may be nil or a tombstone.
@@ -102,7 +128,7 @@ func (t *timeReader) timeOf(value []byte) (int64, error) {
 			return t.undatedMs, nil
 		}
 		cell, _ := rowcodec.NextCell(rest)
-		return int64(binary.LittleEndian.Uint64(cell)), nil
+		return decodeWriteTime(cell).asOf(t.now), nil
 	}
 	if t.position < 0 {
 		return neverMs, nil

@@ -14,34 +14,39 @@ type savedTimes struct {
 	Offset   int64 `json:"offset"`
 	Field    int32 `json:"field"`
 	OldestMs int64 `json:"oldest_ms"`
-	// UndatedMs is rowStore.undatedMs.
-	UndatedMs int64 `json:"undated_ms"`
+	// Undated is rowStore.undated.
+	Undated writeTime `json:"undated"`
 }
 
 // startTimes is part of startAt. The replay then notes every later change.
 func (r *rowStore) startTimes(m manifest) {
+	var undated writeTime
 	switch {
 	case m.Offset == 0:
 		r.times.start(r.o.RowTTL().Field, neverMs)
 	case m.Times != nil:
 		r.times.start(m.Times.Field, m.Times.OldestMs)
-		r.undatedMs.Store(m.Times.UndatedMs)
+		undated = m.Times.Undated
 	default:
-		r.undatedMs.Store(r.o.writeTime(r.o.Log.Summary().MaxTimestamp))
+		undated = newWriteTime(r.o.Log.Summary().MaxTimestamp, r.o.Now())
 	}
+	r.undated.Store(&undated)
 }
 
 // dateRows returns the entries of an update as they are stored and, with a TTL, the time of each. Only the applier calls it.
 func (r *rowStore) dateRows(ttl RowTTL, entries []entry, commitMs int64) (_ []entry, times []int64) {
+	now := r.o.Now()
+	written := newWriteTime(commitMs, now)
 	if ttl.storesWriteTimes() && commitMs > 0 {
-		entries = withWriteTime(entries, r.o.writeTime(commitMs))
+		entries = withWriteTime(entries, written)
 	} else {
-		r.undatedMs.Store(max(r.undatedMs.Load(), r.o.writeTime(commitMs)))
+		before := r.undated.Load()
+		r.undated.Store(&writeTime{CommitMs: max(before.CommitMs, written.CommitMs), SeenMs: max(before.SeenMs, written.SeenMs)})
 	}
 	if !ttl.IsSet() {
 		return entries, nil
 	}
-	reader := r.newTimeReader(ttl.Field)
+	reader := r.newTimeReader(ttl.Field, now)
 	times = make([]int64, len(entries))
 	for i, e := range entries {
 		var err error
@@ -58,7 +63,7 @@ func (r *rowStore) timesToSave() *savedTimes {
 	if !ttl.IsSet() {
 		return nil
 	}
-	return &savedTimes{Offset: r.applied, Field: ttl.Field, OldestMs: r.times.oldest(ttl), UndatedMs: r.undatedMs.Load()}
+	return &savedTimes{Offset: r.applied, Field: ttl.Field, OldestMs: r.times.oldest(ttl), Undated: *r.undated.Load()}
 }
 
 // saveTimes brings the times in the manifest up to date, without a snapshot if it can. It must be called within save.
