@@ -63,12 +63,21 @@ func (s savedTimes) decode() *storedTimes {
 	return times
 }
 
-// toSaved returns about limit marks at most. Of those beyond the table's retention, the newest stands for all. It needs compact.
+// lifetimeMs returns the age after which the time of a record no longer matters, or 0 if there is none. The rows of a table with
+// a row TTL may outlive their changes.
+func lifetimeMs(o protocol.Options) int64 {
+	if o.RetentionMs > 0 && o.RowTTLColumn == "" {
+		return max(o.RetentionMs, o.RowTTLMs)
+	}
+	return o.RetentionMs
+}
+
+// toSaved returns about limit marks at most. Of those beyond the [lifetimeMs], the newest stands for all. It needs compact.
 func (t *storedTimes) toSaved(table *tablecatalog.Table, now time.Time, limit int) savedTimes {
-	retentionMs := table.Options.RetentionMs
+	keptMs := lifetimeMs(table.Options)
 	fewer := newStoredTimes(limit)
 	for partition, marks := range t.marks {
-		for retentionMs > 0 && len(marks) > 1 && marks[1].ms < now.UnixMilli()-retentionMs {
+		for keptMs > 0 && len(marks) > 1 && marks[1].ms < now.UnixMilli()-keptMs {
 			marks = marks[1:]
 		}
 		fewer.marks[partition] = slices.Clone(marks)

@@ -46,6 +46,20 @@ func TestWeeklyCopiesDoNotAddUpTheRoundingOfTimes(t *testing.T) {
 	}
 }
 
+func TestTheTimesOfRowsThatOutliveTheirChangelogAreSaved(t *testing.T) {
+	const dayMs, days = 24 * 3600_000, 30
+	table := &tablecatalog.Table{Options: protocol.Options{PrimaryKey: []string{"k"}, RetentionMs: dayMs, RowTTLMs: days * dayMs}}
+	times := newStoredTimes(maxTimeMarks)
+	for day := range int64(days) {
+		times.add([]protocol.SourceRange{{First: day, Last: day}}, (day+1)*dayMs)
+	}
+	times.compact()
+	saved := times.toSaved(table, time.UnixMilli(days*dayMs), maxSavedMarks).decode()
+	for day := range int64(days) {
+		require.Equal(t, (day+1)*dayMs, saved.of(&convert.Record{Offset: day}))
+	}
+}
+
 func TestSavedTimesKeepTheirStoredFormAndYieldToThoseOfTheLog(t *testing.T) {
 	const text = `{"v":1,"partitions":{"0":{"deltas":[[0,100],[10,100]],"end":20},"1":{"deltas":[[0,100],[10,100]],"end":20}}}`
 	require.Equal(t, "ingestion-times/00000000000000ff", timesKey(255))
