@@ -107,9 +107,14 @@ func (c caller) readLake(store objstore.Store, table string) string {
 	if code != http.StatusOK {
 		return answer
 	}
-	location := gjson.Get(answer, "metadata-location").String()
-	lake := laketest.Open(c.t, store, location[strings.LastIndex(location, "lake/default/"):])
+	lake := openServedLake(c.t, store, answer)
 	return fmt.Sprint(answer, lake.Lines(lake.Current()))
+}
+
+// openServedLake opens the table that an answer of the catalog describes.
+func openServedLake(t testing.TB, store objstore.Store, answer string) *laketest.Table {
+	location := gjson.Get(answer, "metadata-location").String()
+	return laketest.Open(t, store, location[strings.LastIndex(location, "lake/default/"):])
 }
 
 func TestCopies_NoInterfaceShowsADroppedColumnAnExcludedFieldOrTheRowsOfADeniedTable(t *testing.T) {

@@ -3,17 +3,21 @@ package integration
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
+	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
+	"github.com/tidemark-io/tidemark/objstore/dir"
 	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -31,22 +35,47 @@ func (r *ingestRig) changes() string {
 	return strings.Join(lines, " ")
 }
 
-func TestRowTTL_AnIngestedRowLeavesTheTableAndThenTheChangelogUnlessDeletionIsSuspended(t *testing.T) {
+// copiesOfRows returns what the changelog of the table "rows", its topic, and all snapshots that the lake's catalog names hold.
+func (r *ingestRig) copiesOfRows() map[string]string {
+	consumer, err := newKafkaClient(kgo.SeedBrokers(r.Addr()))
+	require.NoError(r.t, err)
+	defer consumer.Close()
+	store, err := dir.Open(r.FS, r.Config.Store)
+	require.NoError(r.t, err)
+	defer func() { require.NoError(r.t, store.Close()) }()
+	answer := caller{t: r.t, node: r.Node()}.expect(http.StatusOK, "GET /iceberg/v1/namespaces/default/tables/rows", "")
+	lake := openServedLake(r.t, store, answer)
+	for _, snapshot := range lake.Snapshots {
+		answer += fmt.Sprint(lake.Lines(snapshot))
+	}
+	return map[string]string{"changelog": r.changes(), "topic": consumeAll(r.ctx, consumer, "default.rows"), "lake": answer}
+}
+
+func TestRowTTL_AnIngestedRowLeavesTheTableAndThenEveryCopyUnlessDeletionIsSuspended(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
-		r := newIngestRig(t, 1)
+		r := newIngestRig(t, 1, func(c *node.Config) { c.Store = "/store" })
+		requireCopies := func(marker string, want bool) {
+			t.Helper()
+			for place, text := range r.copiesOfRows() {
+				require.Equal(t, want, hasMarker(text, marker), "%q in the %s: %s", marker, place, text)
+			}
+		}
 		suspension := func(op kadm.IncrementalOp) {
 			answers, err := r.admin.AlterBrokerConfigs(r.ctx, []kadm.AlterConfig{{Op: op, Name: backend.DeletionSuspended, Value: new("true")}})
 			require.NoError(t, err)
 			require.NoError(t, answers[0].Err)
 		}
 		suspension(kadm.SetConfig)
-		r.create(protocol.IngestionSpec{Options: protocol.Options{PrimaryKey: []string{"k"}, RowTTLMs: time.Minute.Milliseconds(), RowTTLColumn: "seen"}})
+		r.create(protocol.IngestionSpec{Options: protocol.Options{
+			PrimaryKey: []string{"k"}, Buckets: 1, Lake: true, RowTTLMs: time.Minute.Milliseconds(), RowTTLColumn: "seen",
+		}})
 		r.produce(0, fmt.Sprintf(`{"k":"marker","seen":%q}`, time.Now().UTC().Format(time.RFC3339)), `{"k":"stays","seen":null}`)
 		r.caughtUp()
 		r.produce(0, `{"k":"odd","seen":"soon"}`) // which must not turn the column into text
 		r.caughtUp()
 		<-time.After(3 * time.Minute)
 		require.Equal(t, []string{`{"k":"marker"}`, `{"k":"stays"}`}, r.read("rows", "k"))
+		requireCopies("marker", true)
 
 		suspension(kadm.DeleteConfig)
 		<-time.After(time.Minute)
@@ -58,7 +87,10 @@ func TestRowTTL_AnIngestedRowLeavesTheTableAndThenTheChangelogUnlessDeletionIsSu
 		r.start()
 		<-time.After(70 * time.Minute)
 		require.Equal(t, []string{`{"k":"stays"}`}, r.read("rows", "k"))
-		require.NotContains(t, r.changes(), "marker")
+		r.produce(0, `{"k":"latest","seen":null}`)
+		r.caughtUp()
+		requireCopies("latest", true)
+		requireCopies("marker", false)
 	})
 }
 
@@ -97,6 +129,17 @@ func TestRowTTL_ARetentionOfAPrimaryKeyTableComesWithAWarning(t *testing.T) {
 		} {
 			require.Regexp(t, "shortens only the changelog.*--row-ttl", warningsOf(r.ctx, call), name)
 		}
+	})
+}
+
+func TestRowTTL_ARetentionOfZeroSaysThatTheChangelogIsStillShortened(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.must(r.tables.CreateTable(r.ctx, "rows", arrowtest.Schema("k int64"), protocol.Options{PrimaryKey: []string{"k"}, RowTTLMs: time.Hour.Milliseconds()}))
+		warnings := warningsOf(r.ctx, func(ctx context.Context) {
+			r.must(r.tables.AlterTable(ctx, "rows", protocol.Alteration{RetentionMs: new(int64)}))
+		})
+		require.Regexp(t, "keeps changes for 1h", warnings)
 	})
 }
 

@@ -42,7 +42,9 @@ func (s *DDL) explainExpiry(ctx context.Context, before, after *tablecatalog.Tab
 	default:
 		WarnOfRetention(ctx, after.Name, now)
 	}
-	if kept := now.EffectiveRetentionMs(); now.RetentionMs == 0 && kept > 0 && kept != was.EffectiveRetentionMs() {
+	kept := now.EffectiveRetentionMs()
+	isNews := kept != was.EffectiveRetentionMs() || a.RetentionMs != nil // in other tables, a retention of 0 keeps changes for ever
+	if now.RetentionMs == 0 && kept > 0 && isNews {
 		warning.Add(ctx, "the changelog of table %q now keeps changes for %s, so that expired rows leave it too; --retention sets another time",
 			after.Name, units.FormatDuration(time.Duration(kept)*time.Millisecond))
 	}
