@@ -585,7 +585,7 @@ shards:
         nightly: SQL_COUNT=1000
 
   - name: sql-clients
-    about: JDBC, ODBC, Superset, ORMs and other clients of PostgreSQL and Flight SQL
+    about: JDBC, ODBC, Superset, ORMs and other clients of PostgreSQL and Flight SQL, and their transactions beside PostgreSQL
     needs: [micromamba]
     peers: [jdbc, postgres, spark, superset]
     steps:

@@ -56,6 +56,11 @@ func TestPostgreSQLsHeavierClientsQueryAndFindTheTables(t *testing.T) {
 	})
 }
 
+func TestGeneratedTransactionsLeavePostgreSQLsRowsOrAreRefused(t *testing.T) {
+	t.Setenv("PGJDBC", pgJDBC())
+	runLoads(t, install.Python("postgres/transactions.py"))
+}
+
 // BENCH_ROWS chooses another number of flights.
 func BenchmarkPostgresListener(b *testing.B) {
 	for b.Loop() {

@@ -127,7 +127,7 @@ func tableActions(s *tableservice.Service) map[string]Action {
 		flightrpc.ActionPlanFiles: NewAction("Get a table as the Parquet files of its lake and tickets for the newer rows: {name, at}", s.Lakes.PlanFiles),
 		flightrpc.ActionHoldFiles: NewAction("Keep the files of a plan for longer: {name, version}", withoutResult(s.Lakes.HoldFiles)),
 
-		flightrpc.ActionCaptureOffsets: NewAction("Get the offsets at which captured tables have whole transactions: {names}", s.Plans.CaptureOffsets),
+		flightrpc.ActionCaptureOffsets: NewAction("Get the offsets at which captured tables have whole transactions: {names}", s.Plans.QueryOffsets),
 
 		flightrpc.ActionRenameTable:   NewAction("Give a table another name: {name, to}", s.DDL.RenameTable),
 		flightrpc.ActionSwapTables:    NewAction("Exchange the names of two tables: {name, to}", withoutResult(s.DDL.SwapTables)),

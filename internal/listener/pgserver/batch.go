@@ -25,8 +25,19 @@ func (c *connection) continuesBatch(message pgproto3.FrontendMessage) bool {
 		return c.session.JoinsBatch(m.Name, 0)
 	case *pgproto3.Execute:
 		return c.session.JoinsBatch(m.Portal, maxRowsOf(m))
+	case *pgproto3.Close: // some drivers send it between Execute and Sync
+		return true
 	}
 	return false
+}
+
+// isFlushBeforeSync reports whether a message asks for answers that the Sync after it is about to send anyway.
+func (c *connection) isFlushBeforeSync(message pgproto3.FrontendMessage) bool {
+	if _, isFlush := message.(*pgproto3.Flush); !isFlush || c.wire.reader.Buffered() < headerBytes {
+		return false
+	}
+	kind, _, err := c.wire.next()
+	return err == nil && kind == 'S'
 }
 
 // dropBatch forgets the messages since the first deferred execution, and their answers.
@@ -39,14 +50,15 @@ func (c *connection) dropBatch() {
 	c.session.DropBatch()
 }
 
-// runBatch answers the deferred executions, up to the first that fails.
-func (c *connection) runBatch() error {
+// runBatch answers the deferred executions, up to the first that fails. next is the message that has to wait for them.
+func (c *connection) runBatch(next pgproto3.FrontendMessage) error {
+	_, isBeforeSync := next.(*pgproto3.Sync)
 	first := c.deferredAt[0]
 	bounds := append(c.deferredAt, len(c.wire.out))
 	c.deferredAt = nil
 	between := slices.Clone(c.wire.out[first:])
 	c.wire.out = c.wire.out[:first]
-	return c.session.RunBatch(func(i int) {
+	return c.session.RunBatch(isBeforeSync, func(i int) {
 		c.wire.out = append(c.wire.out, between[bounds[i]-first:bounds[i+1]-first]...)
 	})
 }

@@ -129,8 +129,11 @@ func (c *connection) serve() error {
 		if err != nil {
 			return receiveError(err)
 		}
+		if c.isFlushBeforeSync(message) {
+			continue
+		}
 		if _, ends := message.(*pgproto3.Terminate); !ends && c.hasBatch() && !c.continuesBatch(message) {
-			if err := c.runBatch(); err != nil {
+			if err := c.runBatch(message); err != nil {
 				c.sendError("ERROR", c.session.Fail(err))
 				skipsToSync = true
 			}
@@ -156,6 +159,9 @@ func (c *connection) serve() error {
 			if err = c.identity.Check(); err == nil {
 				err = c.handle(message)
 			}
+		}
+		if err == nil && endsExchange {
+			err = c.session.CommitUnlessInBlock()
 		}
 		if err != nil {
 			c.dropBatch()

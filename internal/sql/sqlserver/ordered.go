@@ -283,7 +283,7 @@ func mayMisorderNumbers(values arrow.Array) bool {
 // plan plans a read that has all rows of a statement or none.
 func (o *ordered) plan(ctx context.Context, selection flightrpc.Selection) (*tableservice.Plan, error) {
 	st, plans := o.statement, o.server.tables.Plans
-	selection, err := o.server.atWholeTransactions(ctx, st, selection)
+	selection, err := o.server.atOneMoment(ctx, st, selection)
 	if err != nil {
 		return nil, err
 	}

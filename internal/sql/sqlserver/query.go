@@ -56,6 +56,8 @@ func (b queryBinding) WriteSession(ctx context.Context) sqlwrite.Session {
 	return b.server.NewSession(clientID(ctx))
 }
 
+func (queryBinding) Transaction() *sqlwrite.Transaction { return nil }
+
 func (b queryBinding) Select(ctx context.Context) (Result, error) {
 	s, q := b.server, b.query
 	st, beyond, err := s.analyze(ctx, q)

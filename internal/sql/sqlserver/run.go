@@ -43,6 +43,8 @@ type Binding interface {
 	Constants() (_ []pgtypes.Value, ok bool)
 	// WriteSession returns the settings for such a write.
 	WriteSession(context.Context) sqlwrite.Session
+	// Transaction returns what holds the rows of a write until a later commit, or nil. [Binding.WriteSession] must have it too.
+	Transaction() *sqlwrite.Transaction
 	// Select answers a simple selection. It returns the zero Result if the statement needs a worker.
 	Select(context.Context) (Result, error)
 	// ForWorker returns the request for a worker.
@@ -51,7 +53,7 @@ type Binding interface {
 
 // Result is the answer to a statement. Either Written, Rows or Stream is set.
 type Result struct {
-	// Written is the outcome of a write, whose change is durable.
+	// Written is the outcome of a write, whose change is durable unless it has a transaction.
 	Written *Written
 	// Rows is a whole result, whose columns Schema describes.
 	Rows   arrow.RecordBatch
@@ -97,14 +99,14 @@ func (s *Server) run(ctx context.Context, st *sqlstatement.Statement, b Binding,
 		written := &Written{Command: st.Direct.Command, Rows: rows}
 		if !st.IsLong {
 			err = OrInWorker(err, func() (err error) {
-				written, err = s.writeInWorker(ctx, b, nil, maxReturned)
+				written, err = s.writeInWorker(ctx, st, b, nil, maxReturned)
 				return err
 			})
 		}
 		return Result{Written: written}, err
 	}
 	if access == WriteOnly {
-		written, err := s.writeInWorker(ctx, b, nil, maxReturned)
+		written, err := s.writeInWorker(ctx, st, b, nil, maxReturned)
 		return Result{Written: written}, err
 	}
 	selected, err := b.Select(ctx)
@@ -150,15 +152,24 @@ func (s *Server) runInWorker(ctx context.Context, request sqlpool.Statement, acc
 }
 
 // writeInWorker refuses a query. batch may be nil.
-func (s *Server) writeInWorker(ctx context.Context, b Binding, batch *batchAttempt, maxReturned int) (*Written, error) {
+func (s *Server) writeInWorker(ctx context.Context, st *sqlstatement.Statement, b Binding, batch *batchAttempt, maxReturned int) (*Written, error) {
 	request, err := b.ForWorker(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var written *Written
-	err = errWorkersOff
-	if s.workers != nil {
+	switch transaction := b.Transaction(); {
+	case s.workers == nil:
+		err = errWorkersOff
+	case transaction == nil:
 		written, err = s.runOrWrite(ctx, request, batch, noQuery{}, maxReturned)
+	default:
+		next := batchAttempt{isFirst: transaction.IsEmpty(), ignoresPending: ignoresPending(st)}
+		err = transaction.Run(ctx, func(ctx context.Context, attempt *sqlwrite.Attempt) (err error) {
+			next.attempt = attempt
+			written, err = s.runOrWrite(ctx, request, &next, noQuery{}, maxReturned)
+			return err
+		})
 	}
 	return written, s.explainNoWorker(ctx, request.Query, err)
 }

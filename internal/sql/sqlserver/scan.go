@@ -12,14 +12,22 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// atWholeTransactions makes the selection of a captured table end at a commit of its source.
-func (s *Server) atWholeTransactions(ctx context.Context, st *statement, selection flightrpc.Selection) (flightrpc.Selection, error) {
-	if st.readsNewestRows {
+// atOneMoment makes a selection read all buckets at one moment: that of its transaction, a commit of a captured table's source, or now.
+func (s *Server) atOneMoment(ctx context.Context, st *statement, selection flightrpc.Selection) (flightrpc.Selection, error) {
+	if !st.readsNewestRows {
+		captured, err := s.tables.Plans.CaptureOffsets(ctx, flightrpc.OnTables{Names: []string{st.Table}}) // which may also warn
+		if err != nil {
+			return selection, err
+		}
+		selection.At = captured.Tables[protocol.FullName(st.Table)]
+	}
+	switch {
+	case st.at != nil:
+		return st.at.Apply(selection), nil
+	case st.readsNewestRows || selection.At != nil:
 		return selection, nil
 	}
-	captured, err := s.tables.Plans.CaptureOffsets(ctx, flightrpc.OnTables{Names: []string{st.Table}})
-	selection.At = captured.Tables[protocol.FullName(st.Table)]
-	return selection, err
+	return s.tables.Plans.AtOneMoment(ctx, st.Table, selection), nil
 }
 
 // checkRead is [tableservice.Feeds.CheckRead] for the table of a statement.
@@ -47,7 +55,7 @@ func (s *Server) sendRow(ctx context.Context, st *statement, selection flightrpc
 		if err := s.tables.Feeds.CheckBeforeRead(ctx, st.Table); err != nil {
 			return err
 		}
-		selection, err := s.atWholeTransactions(ctx, st, selection)
+		selection, err := s.atOneMoment(ctx, st, selection)
 		if err != nil {
 			return err
 		}
@@ -74,7 +82,7 @@ func (s *Server) sendRows(ctx context.Context, st *statement, selection flightrp
 	if err := s.tables.Feeds.CheckBeforeRead(ctx, st.Table); err != nil {
 		return err
 	}
-	selection, err := s.atWholeTransactions(ctx, st, selection)
+	selection, err := s.atOneMoment(ctx, st, selection)
 	if err != nil {
 		return err
 	}

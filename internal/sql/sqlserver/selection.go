@@ -207,3 +207,17 @@ func (s *Selection) Bind(values arrow.RecordBatch) Producer {
 
 // ReadNewestRows says whether the selection may see a part of a capture's transaction, or of a view's round. By default it may not.
 func (s *Selection) ReadNewestRows(isAllowed bool) { s.statement.readsNewestRows = isAllowed }
+
+// ReadAt makes the next result have the rows at some offsets, if those include its table's. [Selection.Find] cannot do that, so it
+// reports whether they do.
+func (s *Selection) ReadAt(tables map[string]tableservice.TableAt) (isEarlier bool) {
+	s.statement.at = nil
+	if len(tables) == 0 {
+		return false
+	}
+	at, has := tables[protocol.FullName(s.statement.Table)]
+	if has {
+		s.statement.at = &at
+	}
+	return has
+}

@@ -49,6 +49,9 @@ func (s *Server) Writes() *sqlwrite.Service { return s.writes }
 // HasWorkers reports whether the server runs more than the statements of [sqlquery] and [sqlwrite.Parse].
 func (s *Server) HasWorkers() bool { return s.workers != nil }
 
+// ForwardsStatements reports whether the workers of another node may get them.
+func (s *Server) ForwardsStatements() bool { return s.workers != nil && !s.workers.IsAvailable() }
+
 func invalid(format string, args ...any) error {
 	return tableservice.Errorf(tableservice.Invalid, format, args...)
 }

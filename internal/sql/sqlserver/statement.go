@@ -26,6 +26,8 @@ type statement struct {
 	textTypes  texttype.Columns
 	// readsNewestRows lets it see a part of a capture's transaction, or of a view's round.
 	readsNewestRows bool
+	// at, unless it is nil, has the offsets at which its transaction reads the table.
+	at *tableservice.TableAt
 }
 
 // analyze returns a statement that the server can answer by itself, or the reason why it needs a worker. It returns both if DuckDB

@@ -1,6 +1,7 @@
 package sqlsession
 
 import (
+	"context"
 	"errors"
 
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
@@ -9,7 +10,8 @@ import (
 
 // batch is the executions of one INSERT, or of one write with constants, that a driver sends before it waits for an answer, as for
 // executemany. They run as one statement, so they share their requests to the store, and a failure stores none of them.
-// It is empty between such executions.
+// It is empty between such executions. Any other write outside a block is a batch of one, until the next message shows whether its
+// transaction ends.
 type batch struct {
 	portals []*portal
 	// parsed has the names of the statements that were prepared since the first, each with the number of portals before it.
@@ -19,10 +21,22 @@ type batch struct {
 }
 
 func (p *portal) mayJoinBatch(maxRows int64) bool {
+	return p.isNew() && p.hasJoinableForm(maxRows)
+}
+
+func (p *portal) isNew() bool { return !p.hasRun && p.rows == nil }
+
+func (p *portal) hasJoinableForm(maxRows int64) bool {
 	st := p.statement
-	isFirstRun := !p.hasRun && p.rows == nil
 	sendsAllRows := maxRows == 0 || !st.Returns
-	return isFirstRun && sendsAllRows && len(p.values) > 0 && !st.IsLong && (st.Direct.ChangesRows() || st.Change == "insert")
+	return sendsAllRows && len(p.values) > 0 && !st.IsLong && (st.Direct.ChangesRows() || st.Change == "insert")
+}
+
+// mayCommitWith reports whether a portal is a write that could take effect at once if Sync came next. It can then run again after
+// a conflict. The client sends the rows of COPY before that is known.
+func (c *Session) mayCommitWith(p *portal) bool {
+	st := p.statement
+	return st.Writes && st.Verb != "copy" && p.isNew() && c.tx.kind != explicitBlock && c.tx.held == nil && !c.writesAtOnce()
 }
 
 func (b *batch) isEmpty() bool { return len(b.portals) == 0 }
@@ -49,7 +63,11 @@ func (c *Session) forgetParsed(b batch, failed int) {
 // IsBatchText reports whether the deferred executions have a text. Drivers prepare it again for parameters of other types.
 // A message that concerns another text must wait for [Session.RunBatch].
 func (c *Session) IsBatchText(query string) bool {
-	return !c.batch.isEmpty() && query == c.batch.portals[0].statement.query
+	if c.batch.isEmpty() {
+		return false
+	}
+	first := c.batch.portals[0]
+	return query == first.statement.query && first.hasJoinableForm(first.maxRows)
 }
 
 // IsBatchStatement is [Session.IsBatchText] for the name of a prepared statement.
@@ -89,12 +107,14 @@ func (c *Session) DropBatch() {
 	c.batch = batch{}
 }
 
-// RunBatch answers the deferred executions, up to the first that fails. It calls answered after each one, with its index.
-func (c *Session) RunBatch(answered func(execution int)) error {
+// RunBatch answers the deferred executions, up to the first that fails. It calls answered after each one, with its index. isBeforeSync
+// says that Sync is the next message.
+func (c *Session) RunBatch(isBeforeSync bool, answered func(execution int)) error {
 	b := c.batch
 	c.batch = batch{}
 	defer c.closeResults(b.portals)
-	written, err := c.writeTogether(b.portals)
+	isLast := isBeforeSync && c.tx.kind != explicitBlock
+	written, err := c.writeTogether(b.portals, isLast)
 	for i, p := range b.portals {
 		switch {
 		case err != nil:
@@ -106,7 +126,8 @@ func (c *Session) RunBatch(answered func(execution int)) error {
 			}
 		default:
 			p.hasRun = false
-			err = c.execute(p, 0)
+			p.isLast = isLast && len(b.portals) == 1
+			err = c.execute(p, p.maxRows)
 		}
 		if err != nil {
 			c.forgetParsed(b, i)
@@ -131,31 +152,35 @@ func (c *Session) closeResults(portals []*portal) {
 }
 
 // writeTogether returns no outcomes if the portals must run one by one.
-func (c *Session) writeTogether(portals []*portal) (written []sqlserver.Written, _ error) {
+func (c *Session) writeTogether(portals []*portal, isLast bool) (written []sqlserver.Written, _ error) {
 	if len(portals) == 1 {
 		return nil, nil
 	}
-	c.client.BeginWrite()
-	executions := func(yield func(sqlserver.Binding) bool) {
-		for _, p := range portals {
-			if !yield(&binding{session: c, statement: p.statement, values: p.values}) {
-				return
+	st := portals[0].statement
+	err := c.admitWrite(st, isLast, func(ctx context.Context, shared binding) (rows int64, err error) {
+		written, err = c.o.SQL.RunBatch(ctx, st.Statement, func(yield func(sqlserver.Binding) bool) {
+			for _, p := range portals {
+				b := shared
+				b.statement = p.statement
+				b.values = p.values
+				if !yield(&b) {
+					return
+				}
 			}
+		})
+		isAllowed := errors.Is(err, sqlwrite.ErrBatchReadsTable) && c.writesAtOnce() && ctx.Err() == nil
+		if isAllowed || (err == nil && written == nil) {
+			return 0, errOneByOne
 		}
-	}
-	on := c.newCall()
-	defer on.cancel(nil)
-	err := c.work(on, func() (err error) {
-		written, err = c.o.SQL.RunBatch(on.ctx, portals[0].statement.Statement, executions)
-		return err
+		for _, outcome := range written {
+			rows += outcome.Rows
+		}
+		return rows, err
 	})
-	isAllowed := errors.Is(err, sqlwrite.ErrBatchReadsTable) && c.settings.values[autocommitWrites] == "on" && on.ctx.Err() == nil
-	if isAllowed || (err == nil && written == nil) {
+	if errors.Is(err, errOneByOne) {
 		return nil, nil
 	}
-	var rows int64
-	for _, outcome := range written {
-		rows += outcome.Rows
-	}
-	return written, c.countWrite(rows, err)
+	return written, err
 }
+
+var errOneByOne = errors.New("the executions of the batch must run one by one")

@@ -21,6 +21,9 @@ type binding struct {
 	values    []pgtypes.Value
 	// rows reserves the memory of a query's result. It is nil for a write.
 	rows *rows
+	// at has the tables that are read at the transaction's snapshot, and transaction holds the rows of a write. Either may be nil.
+	at          map[string]tableservice.TableAt
+	transaction *sqlwrite.Transaction
 }
 
 // Constants implements [sqlserver.Binding].
@@ -28,8 +31,13 @@ func (b *binding) Constants() ([]pgtypes.Value, bool) { return b.values, true }
 
 // WriteSession implements [sqlserver.Binding].
 func (b *binding) WriteSession(ctx context.Context) sqlwrite.Session {
-	return b.session.writeSession(ctx)
+	session := b.session.writeSession(ctx)
+	session.Transaction = b.transaction
+	return session
 }
+
+// Transaction implements [sqlserver.Binding].
+func (b *binding) Transaction() *sqlwrite.Transaction { return b.transaction }
 
 // Select implements [sqlserver.Binding].
 func (b *binding) Select(ctx context.Context) (sqlserver.Result, error) {
@@ -47,6 +55,7 @@ func (b *binding) Select(ctx context.Context) (sqlserver.Result, error) {
 		return sqlserver.Result{}, nil
 	}
 	s.ReadNewestRows(c.settings.values["whole_transactions"] != "on")
+	isEarlier := s.ReadAt(b.at)
 	if c.settings.values["stale_reads"] == "on" {
 		ctx = tableservice.WithStaleReads(ctx)
 		b.rows.call.ctx = ctx // with which a scan runs
@@ -54,7 +63,7 @@ func (b *binding) Select(ctx context.Context) (sqlserver.Result, error) {
 	if s.IsOrdered() {
 		return b.sort(ctx, s, row)
 	}
-	if !s.IsLookup() || slices.ContainsFunc(b.values, func(v pgtypes.Value) bool { return v.IsNull }) {
+	if !s.IsLookup() || isEarlier || slices.ContainsFunc(b.values, func(v pgtypes.Value) bool { return v.IsNull }) {
 		scan := s.Bind(row)
 		if scan != nil && s.Scans() { // before its first read, since nothing else bounds how many run at once
 			err = b.rows.reserve()
@@ -101,7 +110,7 @@ func (b *binding) ForWorker(ctx context.Context) (sqlpool.Statement, error) {
 	if err != nil {
 		return sqlpool.Statement{}, err
 	}
-	return c.request(ctx, t, parameters)
+	return c.request(ctx, t, parameters, b.at)
 }
 
 // needsTypes reports whether a parameter without a type must get one before the statement runs. A query can be tried with text

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 )
 
 // sessionState is what a worker is told with each statement.
@@ -24,6 +25,8 @@ type sessionState struct {
 	Written string `json:"written,omitempty"`
 	// Catalog is set if the statement may read it.
 	Catalog *catalog `json:"catalog,omitempty"`
+	// Snapshot has the tables that are read at the moment of the transaction, by their full names.
+	Snapshot map[string]tableservice.TableAt `json:"snapshot,omitempty"`
 }
 
 // catalog has the parts of pg_catalog and information_schema that are not of tables. For tables, a worker calls [CatalogTables].
@@ -87,9 +90,9 @@ func readsNoTable(t tokens) bool {
 }
 
 // request returns a statement for a worker.
-func (c *Session) request(ctx context.Context, t tokens, parameters []any) (request sqlpool.Statement, err error) {
+func (c *Session) request(ctx context.Context, t tokens, parameters []any, at map[string]tableservice.TableAt) (request sqlpool.Statement, err error) {
 	request.Query = t.String()
-	state := sessionState{User: c.user, ID: c.id, Settings: c.settings.values, Parameters: parameters}
+	state := sessionState{User: c.user, ID: c.id, Settings: c.settings.values, Parameters: parameters, Snapshot: at}
 	state.Schemas = c.existingSchemas(ctx)
 	if createsView(t) {
 		if err := c.temporaryNames().checkView(t); err != nil {

@@ -223,12 +223,12 @@ func parseCopyFrom(t tokens) (request sqlwrite.Copy, _ error) {
 }
 
 // copyIn runs COPY FROM, after its first word.
-func (c *Session) copyIn(ctx context.Context, t tokens) (*sqlserver.Written, error) {
+func (c *Session) copyIn(ctx context.Context, t tokens, session sqlwrite.Session) (*sqlserver.Written, error) {
 	request, err := parseCopyFrom(t)
 	if err != nil {
 		return nil, err
 	}
 	request.Begin = func(columns int) io.Reader { return c.client.BeginCopyIn(ctx, columns, request.IsBinary) }
-	rows, err := c.o.SQL.Writes().Copy(ctx, request, c.writeSession(ctx))
+	rows, err := c.o.SQL.Writes().Copy(ctx, request, session)
 	return &sqlserver.Written{Command: "COPY", Rows: rows}, err
 }

@@ -2,144 +2,207 @@ package sqlsession
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/format/sqllex"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// readSet gives a transaction repeatable reads without a snapshot.
-//
-// A table's version is taken before its first read, and versions never recur. From the second query on, all versions are compared
-// after each read. If none has changed, each table was the same from its first read until now, so all reads saw the state that
-// the tables had when the last version was taken. That is their state at the first query, since a table that a later query adds
-// must not have changed since then. The first query alone is never refused.
+// readSet is what a transaction with REPEATABLE READ or SERIALIZABLE has read. It reads every table at the moment of its first
+// statement. That statement is never refused for it: what it cannot read at that moment, it reads as a query outside a transaction does.
 type readSet struct {
-	start *tableservice.Moment // when the first query began
-	// versions has the version of each table by its full name, or "" if the table has none.
-	versions map[string]string
-	queries  int
+	snapshot *tableservice.ReadSnapshot // nil before that statement
+	// tables has their names in lower case and without a schema, since a name may stand for one table in each.
+	tables map[string]bool
+	// hasUnpinned is set if it has read a topic, or a table whose name is computed.
+	hasUnpinned bool
+}
+
+func (c *Session) isSerializable() bool {
+	return c.settings.values[transactionIsolation] == "serializable"
 }
 
 func (c *Session) repeatsReads() bool {
-	level := c.settings.values[transactionIsolation]
-	return level == "repeatable read" || level == "serializable"
-}
-
-// noteReads must run before a query reads its tables.
-func (c *Session) noteReads(ctx context.Context, t tokens) error {
-	if !c.repeatsReads() || t.Begins("show") {
-		return nil
-	}
-	plans := c.o.Tables.Plans
-	reads := &c.tx.reads
-	isFirst := reads.start == nil
-	if isFirst {
-		*reads = readSet{start: plans.Moment(ctx), versions: map[string]string{}}
-	}
-	tables := c.tablesNamed(ctx, t)
-	if isFirst || len(tables) > 0 {
-		reads.queries++
-	}
-	for _, name := range tables {
-		if _, isKnown := reads.versions[name]; isKnown {
-			continue
-		}
-		version := plans.Version(ctx, name)
-		if !isFirst && version != "" && !plans.IsUnchangedSince(ctx, name, reads.start) {
-			return changedError(name)
-		}
-		reads.versions[name] = version
-	}
-	return nil
-}
-
-// checkReads must run after a query has read some rows, and before the client may rely on them.
-func (c *Session) checkReads(ctx context.Context) error {
-	if c.tx.reads.queries < 2 {
-		return nil
-	}
-	return c.compareVersions(ctx)
-}
-
-// checkReadsBeforeWrite also forgets them, since a write takes effect at once and changes the versions.
-func (c *Session) checkReadsBeforeWrite() error {
-	if c.tx.reads.queries == 0 {
-		return nil
-	}
-	on := c.newCall()
-	defer on.cancel(nil)
-	err := c.work(on, func() error { return c.compareVersions(on.ctx) })
-	if err == nil {
-		c.tx.reads = readSet{}
-	}
-	return err
+	return c.settings.values[transactionIsolation] == "repeatable read" || c.isSerializable()
 }
 
 const isolationAdvice = "run the transaction again, read with one query, or use READ COMMITTED"
 
-func changedError(table string) error {
-	return Errorf("40001", "could not serialize access, since table %q has changed; %s", table, isolationAdvice)
-}
+var (
+	errUnpinned = Errorf("0A000", "with REPEATABLE READ or SERIALIZABLE, only the first query can read a topic or compute the name of a table; "+
+		"use READ COMMITTED")
+	errOlderWorkers = Errorf("0A000", "REPEATABLE READ and SERIALIZABLE need a SQL worker on this node until all nodes are upgraded")
+	errClocks       = Errorf("0A000", "in a cluster, SERIALIZABLE cannot read several tables, since their moment relies on the nodes' clocks; "+
+		"use REPEATABLE READ")
+	errReadAndWrite = Errorf("0A000", "a SERIALIZABLE transaction cannot both read tables and write, since it locks nothing that it reads; "+
+		"use REPEATABLE READ")
+)
 
-func (c *Session) compareVersions(ctx context.Context) error {
-	versions := c.tx.reads.versions
-	for _, name := range slices.Sorted(maps.Keys(versions)) {
-		if versions[name] == "" {
-			return Errorf("40001", "could not serialize access, since a change of %q cannot be ruled out; %s", name, isolationAdvice)
-		}
-		if c.o.Tables.Plans.Version(ctx, name) != versions[name] {
-			return changedError(name)
-		}
+// beginRead must run before a query reads its tables.
+func (c *Session) beginRead(r *rows, t tokens) (err error) {
+	if t.Begins("show") {
+		return nil
+	}
+	if err := c.checkUnwritten(r.call.ctx, t); err != nil || !c.repeatsReads() {
+		return err
+	}
+	isFirst := c.tx.reads.snapshot == nil
+	if r.at, err = c.readAtSnapshot(r.call.ctx, t, namesRead(t), isFirst); err != nil {
+		return err
+	}
+	if c.isSerializable() && c.tx.held != nil && len(r.at) > 0 {
+		return errReadAndWrite
+	}
+	if !isFirst {
+		r.snapshot = c.tx.reads.snapshot
 	}
 	return nil
 }
 
-// tablesNamed returns the full names of the tables and topics that a query may read, also through plain views. It may return others.
-func (c *Session) tablesNamed(ctx context.Context, t tokens) (tables []string) {
-	path := append(slices.Clone(c.existingSchemas(ctx)), protocol.DefaultDatabase)
-	schemasOf := map[string][]string{} // by a table's name in lower case
-	for i, each := range t {
-		before := t.At(i - 1)
-		name := strings.ToLower(each.Value())
-		switch {
-		case (each.Is("query") || each.Is("query_table")) && t.At(i+1).Is("("): // whose tables have no token
-			tables = append(tables, name+"()")
-		case each.Kind == sqllex.Symbol, t.At(i + 1).Is("."):
-		case before.Is(".") && t.At(i-2).Is("main"):
-			schemasOf[name] = append(schemasOf[name], "main", protocol.DefaultDatabase)
-		case before.Is("."):
-			schemasOf[name] = append(schemasOf[name], t.At(i-2).Value())
-		case slices.ContainsFunc([]string{"from", "join", "table", "only", "pivot", "unpivot", "summarize", ",", "("}, before.Is):
-			schemasOf[name] = append(schemasOf[name], path...)
-		}
-		if each.IsName() && before.Is(".") && t.At(i-2).Value() == protocol.KafkaDatabase {
-			tables = append(tables, protocol.KafkaDatabase+"."+each.Value())
+// beginHeldWrite returns the offsets at which a write that waits for the commit reads.
+func (c *Session) beginHeldWrite(ctx context.Context, st *statement, kind writeKind) (map[string]tableservice.TableAt, error) {
+	if !c.repeatsReads() {
+		return nil, nil
+	}
+	var names []tableName
+	if !st.Direct.ChangesRows() && st.Verb != "copy" && !kind.isDefinition() {
+		names = namesRead(st.Tokens)
+	}
+	if c.isSerializable() {
+		readsRows := c.tx.kind == explicitBlock && (kind == soleRows || len(c.tablesNamed(ctx, names)) > 0)
+		if readsRows || len(c.tx.reads.tables) > 0 {
+			return nil, errReadAndWrite
 		}
 	}
-	if slices.Contains(path, protocol.KafkaDatabase) { // any name may mean a topic
-		tables = append(tables, protocol.KafkaDatabase+".*")
+	changesRows := st.Change != "" && st.Change != "insert"
+	if changesRows || st.Tokens.FindOutside("conflict") != "" {
+		names = append(names, targetOf(st.Statement))
 	}
-	catalog := c.o.Tables.Catalog
-	pending := slices.DeleteFunc(catalog.Namesakes(ctx, slices.Collect(maps.Keys(schemasOf))...), func(full string) bool {
-		database, table := protocol.SplitName(full)
-		return !slices.ContainsFunc(schemasOf[strings.ToLower(table)], func(schema string) bool { return strings.EqualFold(schema, database) })
-	})
-	seen := map[string]bool{}
-	for len(pending) > 0 {
-		name := protocol.FullName(pending[0])
-		pending = pending[1:]
-		if seen[name] {
-			continue
+	read := maps.Clone(c.tx.reads.tables)
+	defer func() { c.tx.reads.tables = read }() // the commit checks the rows that it changes
+	return c.readAtSnapshot(ctx, st.Tokens, names, c.tx.reads.snapshot == nil)
+}
+
+// beginWriteAtOnce is [Session.beginHeldWrite] for a write that does not wait.
+func (c *Session) beginWriteAtOnce(ctx context.Context, st *statement, kind writeKind) (map[string]tableservice.TableAt, error) {
+	if kind == skippedWrite {
+		return nil, nil
+	}
+	if err := c.checkUnwritten(ctx, st.Tokens); err != nil || c.tx.reads.snapshot == nil {
+		return nil, err
+	}
+	if !c.writesAtOnce() {
+		return c.readAtSnapshot(ctx, st.Tokens, namesRead(st.Tokens), false)
+	}
+	// Later queries must see this write, so they need a new snapshot. That agrees with the old one only if nothing else has changed.
+	if c.tx.reads.hasUnpinned {
+		return nil, errUnpinned
+	}
+	if name := c.tx.reads.snapshot.Changed(ctx); name != "" {
+		return nil, Errorf("40001", "could not serialize access, since table %q has changed; %s", name, isolationAdvice)
+	}
+	c.tx.reads = readSet{}
+	return nil, nil
+}
+
+// readAtSnapshot returns the offsets of the tables that some names of a statement may mean. It takes the snapshot if there is none.
+// With isLenient it leaves out what cannot be read at that.
+func (c *Session) readAtSnapshot(ctx context.Context, t tokens, names []tableName, isLenient bool) (_ map[string]tableservice.TableAt, err error) {
+	reads := &c.tx.reads
+	named := c.tablesNamed(ctx, names)
+	tables := slices.DeleteFunc(slices.Clone(named), tablecatalog.IsTopic)
+	if len(tables) < len(named) || computesNames(t) {
+		if !isLenient {
+			return nil, errUnpinned
 		}
-		seen[name] = true
-		tables = append(tables, name)
-		if view := catalog.PlainView(ctx, name); view != nil {
-			pending = append(pending, view.Sources...)
+		reads.hasUnpinned = true
+	}
+	if reads.snapshot == nil {
+		if reads.snapshot, err = c.o.Tables.Plans.NewReadSnapshot(ctx, tables, c.tx.kind != untilSync); err != nil {
+			return nil, err
 		}
 	}
-	return tables
+	if len(tables) > 0 && !isLenient && reads.snapshot.HasOlderNodes() && c.o.SQL.ForwardsStatements() {
+		return nil, errOlderWorkers
+	}
+	if reads.tables == nil {
+		reads.tables = map[string]bool{}
+	}
+	offsets := map[string]tableservice.TableAt{}
+	for _, name := range slices.DeleteFunc(tables, c.readsNewestRows) {
+		_, table := protocol.SplitName(name)
+		reads.tables[strings.ToLower(table)] = true
+		at, isKnown := tableservice.TableAt{}, true
+		if isLenient {
+			at, isKnown = reads.snapshot.AtIfPossible(ctx, name)
+		} else if at, err = retainedAt(ctx, reads.snapshot, name); err != nil {
+			return nil, err
+		}
+		if isKnown {
+			offsets[name] = at
+		}
+	}
+	if c.isSerializable() && len(reads.tables) > 1 && reads.snapshot.ReliesOnClocks() {
+		return nil, errClocks
+	}
+	return offsets, nil
+}
+
+// readsNewestRows reports whether a table may have rows that this transaction has stored at once, and must see.
+func (c *Session) readsNewestRows(name string) bool {
+	database, _ := protocol.SplitName(name)
+	return auth.IsTemporary(database) || (c.tx.writeSet.hasCreated && !c.tx.reads.snapshot.Had(name))
+}
+
+func retainedAt(ctx context.Context, snapshot *tableservice.ReadSnapshot, name string) (tableservice.TableAt, error) {
+	at, err := snapshot.At(ctx, name)
+	if err == nil {
+		err = snapshot.CheckRetained(ctx, name)
+	}
+	return at, snapshotError(name, err)
+}
+
+// snapshotError gives an error of a snapshot the code after which clients run their transaction again.
+func snapshotError(table string, err error) error {
+	if !errors.Is(err, tableservice.ErrRowsGone) && !errors.Is(err, tableservice.ErrMomentUnknown) {
+		return err
+	}
+	return Errorf("40001", "could not read table %q at the moment of the transaction's first statement, since %v; %s", table, err, isolationAdvice)
+}
+
+// snapshotOfWrites returns nil if the transaction has no snapshot.
+func (c *Session) snapshotOfWrites() sqlwrite.SnapshotFunc {
+	snapshot := c.tx.reads.snapshot
+	if snapshot == nil {
+		return nil
+	}
+	return func(ctx context.Context, name string) ([]protocol.BucketOffset, error) {
+		if c.readsNewestRows(name) {
+			return nil, nil
+		}
+		at, err := retainedAt(ctx, snapshot, name)
+		return at.At, err
+	}
+}
+
+// checkRead takes the outcome of a step of a query. It must run after the query has read some rows, and before the client may rely on them.
+func (c *Session) checkRead(r *rows, outcome error) error {
+	if r.snapshot == nil || r.call.ctx.Err() != nil {
+		return outcome
+	}
+	for name := range r.at {
+		if err := r.snapshot.CheckRetained(r.call.ctx, name); err != nil {
+			return snapshotError(name, err)
+		}
+	}
+	if r.next == nil { // it reads no more
+		r.snapshot = nil
+	}
+	return outcome
 }

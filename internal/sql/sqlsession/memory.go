@@ -55,9 +55,9 @@ func (r *Reservation) Shrink(bytes int64) {
 	}
 }
 
-// keptBytes returns what the session's statements and portals need of [Options.StatementMemory], with some more bytes.
+// keptBytes returns what the session's statements, portals and held rows need of [Options.StatementMemory], with some more bytes.
 func (c *Session) keptBytes(more int) int64 {
-	bytes := c.statementBytes + c.batch.bytes + more - includedBytes
+	bytes := c.statementBytes + c.batch.bytes + c.tx.heldBytes + more - includedBytes
 	for _, p := range c.portals {
 		bytes += p.bytes
 	}

@@ -32,6 +32,9 @@ type portal struct {
 	remaining int64
 	// hasRun is set once a statement without rows has run.
 	hasRun bool
+	// isLast is set if its transaction commits right after it, and maxRows is the limit of its deferred execution.
+	isLast  bool
+	maxRows int64
 }
 
 func (c *Session) portal(name string) (*portal, error) {
@@ -117,8 +120,8 @@ func (c *Session) DescribePortal(name string) error {
 	return c.describePortal(p, true)
 }
 
-// Execute runs a portal, and sends at most maxRows rows if that is positive. It defers a write that may be a part of a batch: its
-// answer then comes from [Session.RunBatch].
+// Execute runs a portal, and sends at most maxRows rows if that is positive. It defers a write that may be a part of a batch, or
+// the end of its transaction: its answer then comes from [Session.RunBatch].
 func (c *Session) Execute(name string, maxRows int64) (isDeferred bool, _ error) {
 	p, err := c.portal(name)
 	if err != nil {
@@ -127,9 +130,10 @@ func (c *Session) Execute(name string, maxRows int64) (isDeferred bool, _ error)
 	if name != "" { // which may have been bound before the last Sync
 		c.activity.run(p.statement.text)
 	}
-	if !p.mayJoinBatch(maxRows) {
+	if !p.mayJoinBatch(maxRows) && !c.mayCommitWith(p) {
 		return false, c.execute(p, maxRows)
 	}
+	p.maxRows = maxRows
 	err = c.addToBatch(p)
 	return err == nil, err
 }
@@ -260,12 +264,12 @@ func (c *Session) sendRows(r *rows, limit int64, formats []pgtypes.Format, sink 
 			}
 		}
 		r.readAhead()
-		return c.checkReads(r.call.ctx)
+		return nil
 	}
 	if r.call.ctx.Err() != nil && r.err != nil {
 		return 0, r.err
 	}
-	if err := c.work(r.call, step); err != nil {
+	if err := c.work(r.call, func() error { return c.checkRead(r, step()) }); err != nil {
 		r.fail(cmp.Or(context.Cause(r.call.ctx), err))
 		return sent, r.err
 	}

@@ -24,7 +24,7 @@ func (c *Session) startQuery(st *statement, values []pgtypes.Value) (*rows, erro
 		return nil, errRowLocks
 	}
 	r := &rows{call: c.newCall(), memory: Reservation{Budget: c.o.ResultMemory}}
-	if err := c.work(r.call, func() error { return c.answer(r, st, values) }); err != nil {
+	if err := c.work(r.call, func() error { return c.checkRead(r, c.answer(r, st, values)) }); err != nil {
 		err = cmp.Or(context.Cause(r.call.ctx), err)
 		r.close()
 		return nil, err
@@ -33,7 +33,7 @@ func (c *Session) startQuery(st *statement, values []pgtypes.Value) (*rows, erro
 }
 
 func (c *Session) answer(r *rows, st *statement, values []pgtypes.Value) error {
-	if err := c.noteReads(r.call.ctx, st.Tokens); err != nil {
+	if err := c.beginRead(r, st.Tokens); err != nil {
 		return err
 	}
 	if batch, err := c.ownResult(st.Tokens); batch != nil || err != nil {
@@ -80,7 +80,7 @@ func (c *Session) changeAll(changes []settingChange) error {
 
 // run gives r the result of a query that reads tables or needs a worker, up to its first rows.
 func (c *Session) run(r *rows, st *statement, values []pgtypes.Value) error {
-	result, err := c.o.SQL.Run(r.call.ctx, st.Statement, &binding{session: c, statement: st, values: values, rows: r}, sqlserver.ReadOnly)
+	result, err := c.o.SQL.Run(r.call.ctx, st.Statement, &binding{session: c, statement: st, values: values, rows: r, at: r.at}, sqlserver.ReadOnly)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (c *Session) describeQuery(ctx context.Context, st *statement) (*arrow.Sche
 		s.inferTypes(st.parameters)
 		return s.Result(), nil
 	}
-	request, err := c.request(ctx, st.Tokens, describedParameters(st.parameters))
+	request, err := c.request(ctx, st.Tokens, describedParameters(st.parameters), nil)
 	if err != nil {
 		return nil, err
 	}

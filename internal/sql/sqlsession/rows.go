@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/security/quota"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
 )
 
@@ -18,6 +19,9 @@ type rows struct {
 	call   *call
 	schema *arrow.Schema
 	memory Reservation
+	// at has the tables that the query reads at its transaction's snapshot. They are checked against that while snapshot is set.
+	at       map[string]tableservice.TableAt
+	snapshot *tableservice.ReadSnapshot
 
 	// batches have been received. The first offset rows of the first one were taken.
 	batches []arrow.RecordBatch

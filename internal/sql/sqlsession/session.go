@@ -47,6 +47,8 @@ type Session struct {
 	reported *settings // as the client last heard of them
 	tx       transaction
 	types    sqlwrite.UserTypes
+	// hasSkipped is set if IF EXISTS or IF NOT EXISTS has skipped the running write.
+	hasSkipped bool
 	// temporary is nil until a statement has named a temporary table.
 	temporary *sqlwrite.TemporaryTables
 
@@ -62,9 +64,10 @@ type Session struct {
 // Key returns what the client needs for [Sessions.Cancel].
 func (c *Session) Key() (id uint32, secret []byte) { return c.id, c.secret }
 
-// Close ends the session's queries, and drops its temporary tables for as long as ctx lasts.
+// Close ends the session's queries, rolls its transaction back, and drops its temporary tables for as long as ctx lasts.
 func (c *Session) Close(ctx context.Context) {
 	c.closePortals(func(*portal) bool { return true })
+	c.dropHeld()
 	if c.temporary != nil {
 		c.temporary.Close(ctx)
 	}
@@ -82,7 +85,15 @@ const (
 	InFailedBlock Status = 'E'
 )
 
-// EndExchange follows a simple query or a Sync. It ends the transaction unless that is a block, and reports the changed settings.
+// CommitUnlessInBlock follows a simple query or a Sync, unless that has failed. It stores the writes that the transaction holds.
+func (c *Session) CommitUnlessInBlock() error {
+	if c.tx.kind == explicitBlock {
+		return nil
+	}
+	return c.commitHeld()
+}
+
+// EndExchange follows that, or its failure. It ends the transaction unless that is a block, and reports the changed settings.
 func (c *Session) EndExchange() Status {
 	status := InBlock
 	if c.tx.kind != explicitBlock {

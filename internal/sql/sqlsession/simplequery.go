@@ -2,9 +2,11 @@ package sqlsession
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
 // Query runs the statements of a simple query, up to the first that fails. They may together be longer than a single one, so it
@@ -27,11 +29,13 @@ func (c *Session) Query(text string) error {
 			return err
 		}
 	}
+	left := count
 	for each := range sqlstatement.Split(text) { //nolint:errcheck // the loop above has checked them
+		left--
 		if count > 1 {
 			c.tx.kind = max(c.tx.kind, implicitBlock)
 		}
-		if err := c.runStatement(each); err != nil {
+		if err := c.runStatement(each, left <= 0); err != nil {
 			return err
 		}
 	}
@@ -42,9 +46,9 @@ func (c *Session) Query(text string) error {
 // checkStatements refuses a query before its first statement if a CREATE or ALTER is wrong or unsupported. A loader that
 // replaces a table would otherwise drop the old one, and then fail to make the new one.
 //
-// It also refuses several statements that change rows of tables that are not temporary. In PostgreSQL, the failure of one would undo the others.
+// It also refuses what its text shows not to fit a transaction, so that the tables which it creates first are not left behind.
 func (c *Session) checkStatements(query string) error {
-	changes := 0
+	writes := c.tx.writeSet
 	temporary := c.temporaryNames()
 	isAllowed := c.settings.values[autocommitWrites] == "on"
 	for text := range sqlstatement.Split(query) { //nolint:errcheck // the caller has checked them
@@ -52,26 +56,26 @@ func (c *Session) checkStatements(query string) error {
 		if err == nil && (st.Verb == "create" || st.Verb == "alter") {
 			err = st.Direct.Mistake()
 		}
+		switch {
+		case err != nil:
+		case st.Tokens.Begins("set") && st.Tokens.FindOutside(autocommitWrites) != "":
+			isAllowed = isOn.MatchString(strings.ToLower(st.Tokens[len(st.Tokens)-1].Value()))
+		case slices.Contains([]string{"commit", "end", "rollback", "abort"}, st.Verb):
+			writes = writeSet{}
+		case !st.Writes && writes.isNamedIn(st.Tokens) && !temporary.mayHide(writes.target):
+			err = sqlwrite.ErrReadOfWritten
+		case !isAllowed:
+			err = writes.add(temporary.kindOf(st), st)
+		}
 		if err != nil {
 			return withOutcome(ErrorOf(err), "No statement of this query has run")
 		}
-		t := st.Tokens
-		temporary = temporary.after(t)
-		if t.Begins("set") && t.FindOutside(autocommitWrites) != "" {
-			isAllowed = isOn.MatchString(strings.ToLower(t[len(t)-1].Value()))
-		}
-		if !isAllowed && (st.Change != "" || t.Begins("truncate") || t.IsCopyFrom()) && !temporary.hasTarget(st) {
-			changes++
-		}
+		temporary = temporary.after(st.Tokens)
 	}
-	if changes < 2 {
-		return nil
-	}
-	return Errorf("25001", "a query cannot have several statements that change rows, since a failure of one could not undo the others; send each by itself, "+
-		"or let each take effect at once with SET %s = on, or with the connection option -c %[1]s=on. No statement of this query has run", autocommitWrites)
+	return nil
 }
 
-func (c *Session) runStatement(text string) error {
+func (c *Session) runStatement(text string, isLast bool) error {
 	if c.life.Err() != nil {
 		return context.Cause(c.life)
 	}
@@ -90,6 +94,7 @@ func (c *Session) runStatement(text string) error {
 	if err != nil {
 		return err
 	}
+	p.isLast = isLast && c.tx.kind != explicitBlock
 	if err := c.describePortal(p, false); err != nil {
 		return err
 	}

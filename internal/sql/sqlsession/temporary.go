@@ -64,7 +64,7 @@ func withoutTemporaryKeyword(t tokens) (tokens, error) {
 			return slices.Concat(t[:1], head, rest[:i], rest[i+4:]), nil
 		}
 		if rest[i:].Begins("on", "commit", "drop") || rest[i:].Begins("on", "commit", "delete") {
-			return nil, Errorf("0A000", "ON COMMIT is not supported, since there are no transactions; a temporary table lasts for its session")
+			return nil, Errorf("0A000", "ON COMMIT is not supported, since a temporary table lasts for its session")
 		}
 	}
 	return slices.Concat(t[:1], head, rest), nil
@@ -147,20 +147,16 @@ func (names temporaryNames) after(t tokens) temporaryNames {
 	return names
 }
 
-// hasTarget reports whether a statement that changes rows does so only in one of the tables.
+// hasTarget reports whether a write changes only one of the tables, or creates one.
 func (names temporaryNames) hasTarget(st *sqlstatement.Statement) bool {
-	t := st.Tokens
-	if t.Begins("with") {
-		t = t[max(t.IndexOutside(st.Change), 0):]
+	target := targetOf(st)
+	if target.schema != "" {
+		return auth.IsTemporary(target.schema)
 	}
-	if t.Next().Is("truncate") && t.FindOutside(",") != "" {
-		return false
-	}
-	for _, word := range []string{"into", "from", "table", "only"} {
-		t.Take(word)
-	}
-	if t.At(1).Is(".") {
-		return auth.IsTemporary(t[0].Value())
-	}
-	return t.At(0).IsName() && slices.Contains(names, t[0].Value())
+	return st.Verb != "create" && slices.Contains(names, target.table)
+}
+
+// mayHide reports whether a name may mean one of the tables.
+func (names temporaryNames) mayHide(name tableName) bool {
+	return name.schema == "" && slices.Contains(names, name.table)
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// transaction holds no snapshot and cannot undo a write, so it only groups settings, cursors and reads. A session always has one.
+// transaction groups settings, cursors, reads, and the writes that its [writeSet] admits. A session always has one.
 type transaction struct {
 	kind      transactionKind
 	hasFailed bool
@@ -14,7 +14,11 @@ type transaction struct {
 	committed *settings
 	// savepoints begins with the start of the transaction, which has no name.
 	savepoints []savepoint
-	// writes counts the statements that have changed tables, and rows what they have stored or deleted.
+	writeSet   writeSet
+	// held is nil unless a write waits for the commit. heldBytes is its memory.
+	held      *heldWrite
+	heldBytes int
+	// writes counts the statements that have changed tables at once, and rows what they have stored or deleted.
 	writes, rows int64
 	// blockWrites counts the statements after BEGIN that may have changed tables, and hasFailedWrite is set if one of those failed.
 	blockWrites    int64
@@ -35,12 +39,18 @@ type savepoint struct {
 	settings, committed *settings
 	portals             int64 // how many the session had opened
 	blockWrites         int64 // how many statements of the block had written
+	writeSet            writeSet
+	// heldVersion is [heldWrite.version], or -1 if no write was held.
+	heldVersion int64
 }
 
 const maxSavepoints = 1000
 
 func (c *Session) savepoint(name string) savepoint {
-	return savepoint{name: name, settings: c.settings, committed: c.tx.committed, portals: c.portalsOpened, blockWrites: c.tx.blockWrites}
+	return savepoint{
+		name: name, settings: c.settings, committed: c.tx.committed, portals: c.portalsOpened,
+		blockWrites: c.tx.blockWrites, writeSet: c.tx.writeSet, heldVersion: c.tx.held.version(),
+	}
 }
 
 func (c *Session) restore(s savepoint) {
@@ -58,8 +68,9 @@ func (c *Session) startTransaction() {
 	c.tx.savepoints = append(c.tx.savepoints, c.savepoint(""))
 }
 
-// endTransaction also starts the next one.
+// endTransaction also starts the next one. It drops the writes that are still held.
 func (c *Session) endTransaction(commits bool) {
+	c.dropHeld()
 	if !commits {
 		c.restore(c.tx.savepoints[0])
 	}
@@ -92,7 +103,8 @@ func (tx *transaction) notRolledBack(to savepoint) error {
 		stays += "; also what a failed statement has stored, as its error says"
 	}
 	// After an error of most other classes, dlt would send the transaction again, and so store its rows twice.
-	return &Error{Code: "42000", Message: "writes cannot be rolled back, so those of this transaction stay (" + stays + ")", hasOutcome: true}
+	const reason = "CREATE, writes to temporary tables and writes with " + autocommitWrites + " cannot be rolled back"
+	return &Error{Code: "42000", Message: reason + ", so those of this transaction stay (" + stays + ")", hasOutcome: true}
 }
 
 // Fail follows each error of the session's methods. It returns the error for the client, and rolls back unless the client must do that.
@@ -171,6 +183,13 @@ func (c *Session) finish(t tokens, commits bool) (tag string, _ error) {
 	if tag == "ROLLBACK" && c.tx.writes > 0 { // before any BEGIN, where earlier releases only warn
 		c.warn("01000", c.tx.keptWrites())
 	}
+	if tag == "COMMIT" {
+		if err := c.commitHeld(); err != nil {
+			reported := c.WithKeptWrites(ErrorOf(err))
+			c.endTransaction(false)
+			return "", reported
+		}
+	}
 	readOnly := c.settings.values["transaction_read_only"]
 	level := c.settings.values[transactionIsolation]
 	c.endTransaction(tag == "COMMIT")
@@ -210,8 +229,10 @@ func (c *Session) leaveSavepoint(t tokens, rollsBack bool) error {
 		if i == 0 || s.name != t[0].Value() {
 			continue
 		}
-		if err := b.notRolledBack(s); err != nil && rollsBack {
-			return err
+		if rollsBack {
+			if err := c.undoWrites(s); err != nil {
+				return err
+			}
 		}
 		b.savepoints = b.savepoints[:i]
 		if rollsBack {
@@ -224,6 +245,20 @@ func (c *Session) leaveSavepoint(t tokens, rollsBack bool) error {
 	return Errorf("3B001", "savepoint %.100q does not exist", t[0].Value())
 }
 
+// undoWrites drops the writes since a savepoint. Held rows can only be dropped together.
+func (c *Session) undoWrites(to savepoint) error {
+	if err := c.tx.notRolledBack(to); err != nil {
+		return err
+	}
+	if to.heldVersion < 0 {
+		c.dropHeld()
+	} else if to.heldVersion != c.tx.held.version() {
+		return Errorf("0A000", "a savepoint between two writes cannot be rolled back to; ROLLBACK undoes both")
+	}
+	c.tx.writeSet = to.writeSet
+	return nil
+}
+
 // checkBlock refuses a statement in a block that has failed, unless it can end that.
 func (c *Session) checkBlock(st *statement) error {
 	if !c.tx.hasFailed || slices.Contains([]string{"", "commit", "end", "rollback", "abort"}, st.Verb) {
@@ -232,16 +267,17 @@ func (c *Session) checkBlock(st *statement) error {
 	return errAborted
 }
 
-// checkWrite refuses a statement that changes a table, if a client could expect to roll it back.
+// checkWrite refuses a statement that changes a table, if the transaction may only read.
 func (c *Session) checkWrite() error {
-	if c.tx.kind == explicitBlock && c.settings.values[autocommitWrites] != "on" {
-		return Errorf("25001", "a statement that writes cannot run inside a transaction block, since it cannot be rolled back; use autocommit, "+
-			"or let each write take effect at once with SET %s = on, or with the connection option -c %[1]s=on", autocommitWrites)
-	}
 	if c.settings.values["default_transaction_read_only"] == "on" || c.settings.values["transaction_read_only"] == "on" {
 		return Errorf("25006", "cannot write in a read-only session")
 	}
-	return c.checkReadsBeforeWrite()
+	return nil
+}
+
+// writesAtOnce reports whether each write takes effect by itself. Once one is held, the setting no longer matters.
+func (c *Session) writesAtOnce() bool {
+	return c.settings.values[autocommitWrites] == "on" && c.tx.held == nil
 }
 
 var errRowLocks = Errorf("0A000", "FOR UPDATE and FOR SHARE cannot lock rows for a transaction block; use autocommit, "+

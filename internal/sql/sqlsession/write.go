@@ -16,35 +16,72 @@ func (c *Session) write(p *portal) (tag string, err error) {
 	return sqlserver.CommandTag(written.Command, written.Rows), nil
 }
 
-// runWrite runs a statement that changes a table, and records its outcome in the transaction.
-func (c *Session) runWrite(p *portal) (*sqlserver.Written, error) {
+// runWrite runs a statement that changes a table, or keeps it for the commit.
+func (c *Session) runWrite(p *portal) (written *sqlserver.Written, _ error) {
 	st := p.statement
-	if err := c.checkWrite(); err != nil {
-		return nil, err
-	}
-	c.client.BeginWrite()
 	if c.temporary != nil && (st.Verb == "create" || st.Verb == "alter") {
 		c.forgetLookups()
 	}
+	err := c.admitWrite(st, p.isLast, func(ctx context.Context, b binding) (rows int64, err error) {
+		b.values = p.values
+		switch held := c.tx.held; {
+		case st.Verb == "copy": // whose rows come from the client
+			written, err = c.copyIn(ctx, st.Tokens[1:], b.WriteSession(ctx))
+		case held != nil && held.definition != nil && held.definition.statement == st:
+			held.definition.values = p.values
+			written, err = c.checkDefinition(ctx, st)
+		default:
+			var result sqlserver.Result
+			result, err = c.o.SQL.Run(ctx, st.Statement, &b, sqlserver.WriteOnly)
+			written = result.Written
+		}
+		if err != nil {
+			return 0, err
+		}
+		return written.Rows, nil
+	})
+	return written, err
+}
+
+// writeFunc runs the executions of a write with a binding that lacks their values, and returns the number of their rows.
+type writeFunc func(ctx context.Context, b binding) (rows int64, err error)
+
+// admitWrite calls write if the statement fits the transaction, and records its outcome. isLast says that the commit comes next.
+func (c *Session) admitWrite(st *statement, isLast bool, write writeFunc) error {
+	if err := c.checkWrite(); err != nil {
+		return err
+	}
+	kind := noWrite
+	if !c.writesAtOnce() {
+		kind = c.temporaryNames().kindOf(st.Statement)
+		if err := c.tx.writeSet.add(kind, st.Statement); err != nil {
+			return err
+		}
+	}
+	c.client.BeginWrite()
 	on := c.newCall()
 	defer on.cancel(nil)
-	var result sqlserver.Result
-	err := c.work(on, func() (err error) {
-		if st.Verb == "copy" { // whose rows come from the client
-			result.Written, err = c.copyIn(on.ctx, st.Tokens[1:])
-		} else {
-			result, err = c.o.SQL.Run(on.ctx, st.Statement, &binding{session: c, statement: st, values: p.values}, sqlserver.WriteOnly)
+	isAlone := isLast && c.tx.held == nil && c.tx.reads.snapshot == nil
+	if kind.waitsForCommit() && !isAlone {
+		return c.hold(on, st, kind, write)
+	}
+	c.hasSkipped = false
+	var rows int64
+	err := c.work(on, func() error {
+		at, err := c.beginWriteAtOnce(on.ctx, st, kind)
+		if err == nil {
+			rows, err = write(on.ctx, binding{session: c, statement: st, at: at})
 		}
 		return err
 	})
-	if err != nil {
-		return nil, c.countWrite(0, err)
+	if err == nil && (kind == skippedWrite || (kind == creation && c.hasSkipped)) { // a rollback has nothing to regret
+		return nil
 	}
-	return result.Written, c.countWrite(result.Written.Rows, nil)
+	return c.countWrite(rows, err)
 }
 
-// countWrite records the outcome of a write, and returns its error. Callers must not replace that with the cause of a
-// cancellation, since it says what was stored.
+// countWrite records the outcome of a write that does not wait for the commit, and returns its error. Callers must not replace
+// that with the cause of a cancellation, since it says what was stored.
 func (c *Session) countWrite(rows int64, err error) error {
 	if err != nil {
 		if sqlwrite.MayHaveChanged(err) {
@@ -82,7 +119,10 @@ func (c *Session) writeSession(ctx context.Context) sqlwrite.Session {
 	session.SearchPath = c.existingSchemas(ctx)
 	session.Zone = c.settings.zone
 	session.Types = &c.types
-	session.Notice = c.notice
+	session.Notice = func(message string) {
+		c.hasSkipped = true
+		c.notice(message)
+	}
 	session.RoundsNumbers = c.settings.values[postgresSemantics] == "on"
 	session.SkipsConstraints = c.settings.values[skipConstraints] == "on"
 	return session

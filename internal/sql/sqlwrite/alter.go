@@ -119,12 +119,27 @@ func (a *alteration) skip(p *parser, text string) {
 	p.skipExpression()
 }
 
+// onlyWarns reports whether none of the actions has an effect.
+func (a alteration) onlyWarns() bool {
+	keepsName := a.replacement == nil && a.newName.text == ""
+	addsNoRule := a.added.key == nil && a.added.unenforced == nil && a.added.unique == nil
+	return keepsName && addsNoRule && !a.changesColumns() && !a.options.changesRowTTL()
+}
+
+func (a alteration) check(ctx context.Context, s *Service, session Session) error {
+	if a.replacement != nil || a.ifExists || a.onlyWarns() {
+		return nil
+	}
+	_, err := s.find(ctx, session, a.table)
+	return err
+}
+
 func (a alteration) run(ctx context.Context, s *Service, session Session) error {
 	if a.replacement != nil {
 		return a.replace(ctx, s, session)
 	}
 	warning.AddAll(ctx, a.skipped)
-	if a.newName.text == "" && a.added.key == nil && a.added.unenforced == nil && a.added.unique == nil && !a.changesColumns() && !a.options.changesRowTTL() {
+	if a.onlyWarns() {
 		return nil // pg_dump also names sequences and views here
 	}
 	t, err := s.find(ctx, session, a.table)

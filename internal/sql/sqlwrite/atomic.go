@@ -116,8 +116,13 @@ func (w *atomicWrite) add(rows arrow.RecordBatch) error {
 	if rows.NumRows() == 0 {
 		return nil
 	}
-	if w.pending != nil {
-		return w.pending.add(rows)
+	if p := w.pending; p != nil {
+		if p.fits(rows) || p.execution > 1 {
+			return p.add(rows)
+		}
+		if err := w.endPending(); err != nil { // a single statement can have any size
+			return err
+		}
 	}
 	size := sizeOf(rows)
 	w.bytes += size

@@ -17,15 +17,13 @@ type atomicInsert struct {
 	*atomicWrite
 	converter *arrowcast.Converter
 	upserts   bool
+	// hasRestarted is set once the commit has met a conflict.
+	hasRestarted bool
 }
 
 // openInsert is [Service.Open] for an INSERT or COPY. Unless it upserts, or the table has a merge rule, the keys must be new.
 func (a *Attempt) openInsert(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema, upserts bool) (*atomicInsert, error) {
-	columns := insertedColumns(t, schema)
-	needsNewKeys := t.Keyed() && t.Options.Merge == protocol.MergeLast && !upserts
-	if needsNewKeys {
-		columns = t.Newest().Schema
-	}
+	columns, needsNewKeys := storedColumns(t, schema, upserts)
 	w, err := a.openWrite(ctx, t, columns)
 	if err != nil {
 		return nil, err
@@ -40,21 +38,46 @@ func (a *Attempt) openInsert(ctx context.Context, t *tablecatalog.Table, schema 
 	return &atomicInsert{atomicWrite: w, converter: converter, upserts: upserts}, nil
 }
 
+// storedColumns is [insertedColumns], or all columns if the keys must be new.
+func storedColumns(t *tablecatalog.Table, given *arrow.Schema, upserts bool) (_ *arrow.Schema, needsNewKeys bool) {
+	if t.Keyed() && t.Options.Merge == protocol.MergeLast && !upserts {
+		return t.Newest().Schema, true
+	}
+	return insertedColumns(t, given), false
+}
+
+// newRows is a plain INSERT or COPY.
+type newRows interface {
+	Statement
+	// flush returns once the rows so far take no memory, unless they are pending.
+	flush() error
+}
+
+// openRows is [Attempt.openInsert], or the next execution of the attempt's batch.
+func (a *Attempt) openRows(ctx context.Context, t *tablecatalog.Table, schema *arrow.Schema) (newRows, error) {
+	if a.batch != nil {
+		return a.batch.openInsert(t, schema, false)
+	}
+	return a.openInsert(ctx, t, schema, false)
+}
+
 func (w *atomicInsert) Add(rows arrow.RecordBatch) error {
 	if rows.NumRows() == 0 {
 		return nil
 	}
-	return w.converter.Each(rows, func(converted arrow.RecordBatch) error {
-		if err := w.add(converted); err != nil || w.keys == nil {
-			return err
-		}
-		err := w.keys.checkAbsent(converted)
-		if isConflict(err) { // the rest of the rows must be taken, and the commit notices the same
-			w.keys.isOutdated = true
-			return nil
-		}
+	return w.converter.Each(rows, w.addConverted)
+}
+
+func (w *atomicInsert) addConverted(rows arrow.RecordBatch) error {
+	if err := w.add(rows); err != nil || w.keys == nil {
 		return err
-	})
+	}
+	err := w.keys.checkAbsent(rows)
+	if isConflict(err) { // the rest of the rows must be taken, and the commit notices the same
+		w.keys.isOutdated = true
+		return nil
+	}
+	return err
 }
 
 func (w *atomicInsert) Finish(cause error) (int64, error) {
@@ -74,15 +97,16 @@ func (w *atomicInsert) Finish(cause error) (int64, error) {
 	return 0, failure(err, noneOfTheRows, false)
 }
 
-func (w *atomicInsert) repeatedKey(key string) error {
+func errRepeatedKey(key string) error {
 	return invalidAs(uniqueViolation, "duplicate key: the statement has several rows with %s", key)
 }
 
 func (w *atomicInsert) storeOrRestart() error {
-	err := w.service.conflictIfReplaced(w.table, w.store(w.repeatedKey))
+	err := w.service.conflictIfReplaced(w.table, w.store(errRepeatedKey))
 	if !isConflict(err) || w.attempt.lock != nil { // then the attempt as a whole is repeated
 		return err
 	}
+	w.hasRestarted = true
 	w.memory.release()
 	if w.load != nil {
 		if err := w.load.unlock(); err != nil {
@@ -118,5 +142,5 @@ func (w *atomicInsert) restart(ctx context.Context, a *Attempt) error {
 	if err != nil {
 		return err
 	}
-	return w.service.conflictIfReplaced(t, next.store(next.repeatedKey))
+	return w.service.conflictIfReplaced(t, next.store(errRepeatedKey))
 }

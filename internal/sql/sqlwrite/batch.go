@@ -5,8 +5,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
-	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 )
 
@@ -35,83 +33,231 @@ func (s *Service) Together(ctx context.Context, worker Worker, run func(context.
 	})
 }
 
-// batch is the one write of several executions. The first sets write, and insert if it is a plain INSERT.
+// batch is the one write of several executions, or of a [Transaction]. All its rows go to one table.
 type batch struct {
 	ctx     context.Context // outlasts the contexts of the executions
 	attempt *Attempt
-	write   *atomicWrite
-	insert  *atomicInsert
+	// transaction is nil for [Service.Together].
+	transaction *Transaction
+
+	// write is nil until the first execution. Its rows are pending, or belong to insert or to logChange.
+	write     *atomicWrite
+	insert    *atomicInsert
+	logChange *change
+	// changesRows is set once it has more than plain INSERTs, and isClosed if no other execution can follow.
+	changesRows, isClosed bool
+	// repeated makes the error for a key that the latest execution has twice.
+	repeated func(key string) error
+	// version grows whenever the write takes rows.
+	version int64
 }
 
 // PendingRows returns the rows of the earlier executions of a batch, which replace the stored rows of their keys for the next
 // execution. It may return nil.
-func (a *Attempt) PendingRows() arrow.RecordBatch {
+func (a *Attempt) PendingRows() (arrow.RecordBatch, error) {
 	b := a.batch
 	if b == nil || b.write == nil || b.write.pending == nil {
-		return nil
+		return nil, nil
 	}
-	pending, _ := splitChanges(b.write.pending.rows, true)
-	return pending
-}
-
-// open returns the next execution.
-func (b *batch) open(t *tablecatalog.Table, r Request, schema *arrow.Schema) (_ Statement, err error) {
-	switch {
-	case r.Command != Insert:
-		return nil, invalid("the command %.40q cannot be a part of a batch", r.Command)
-	case r.ReadsTable:
-		return nil, ErrBatchReadsTable
-	case b.write != nil && (b.write.table.ID != t.ID || b.write.table.Newest().ID != t.Newest().ID):
-		return nil, conflict(b.write.table)
-	case len(r.Actions) > 0:
-		return b.openChange(t, r, schema)
-	case b.write != nil:
-		b.insert.converter, err = b.attempt.newRowConverter(schema, t, b.write.schema)
-		return &execution{batch: b, add: b.insert.Add}, err
+	p := b.write.pending
+	if p.hasDeletes {
+		return nil, invalidAs(activeTransaction, "ON CONFLICT with a query, an expression or RETURNING cannot follow a write that has deleted a row "+
+			"or given it another key; commit between them")
 	}
-	if b.insert, err = b.attempt.openInsert(b.ctx, t, schema, r.Upserts); err != nil {
-		return nil, err
-	}
-	b.write = b.insert.atomicWrite
-	return &execution{batch: b, add: b.insert.Add}, nil
-}
-
-// openChange keeps the offsets of the first execution, so the commit checks each key from before any read of it.
-func (b *batch) openChange(t *tablecatalog.Table, r Request, schema *arrow.Schema) (Statement, error) {
-	c, err := b.attempt.openChange(b.ctx, t, r, schema)
+	rows, err := p.latest()
 	if err != nil {
 		return nil, err
 	}
-	if b.write == nil {
-		b.write = c.write
-		if t.Keyed() {
-			b.write.pending = newPendingRows(b.write)
-		}
-	}
-	c.write = b.write // its own has taken nothing
-	if p := b.write.pending; p != nil {
-		p.begin(c.repeatedKey)
-	}
-	return &execution{batch: b, add: c.Add}, nil
+	values, _ := splitChanges(rows, true)
+	return values, nil
 }
 
-func (b *batch) finish(cause error) error {
+// open returns the next execution, whose rows a worker computes.
+func (b *batch) open(t *tablecatalog.Table, r Request, schema *arrow.Schema) (Statement, error) {
+	switch {
+	case r.Command != Insert && b.transaction == nil:
+		return nil, invalid("the command %.40q cannot be a part of a batch", r.Command)
+	case r.Command != Insert && b.write != nil:
+		return nil, ErrSecondWrite
+	case r.ReadsTable && b.transaction != nil:
+		return nil, ErrReadOfWritten
+	case r.ReadsTable:
+		return nil, ErrBatchReadsTable
+	case len(r.Actions) > 0:
+		return b.openChange(t, r, schema)
+	}
+	return b.openInsert(t, schema, r.Upserts)
+}
+
+// checkTable fails unless a write to a table can be a part of the batch.
+func (b *batch) checkTable(t *tablecatalog.Table) error {
+	w := b.write
+	switch {
+	case w == nil:
+		return nil
+	case b.isClosed, w.table.ID != t.ID && w.table.Name != t.Name:
+		return ErrSecondWrite
+	case w.table.ID != t.ID || w.table.Newest().ID != t.Newest().ID:
+		return conflict(w.table)
+	}
+	return nil
+}
+
+// openInsert returns an execution of a plain INSERT or COPY. If its keys must be new, a transaction keeps them pending for as long
+// as they are few, so that later statements can find and change them.
+func (b *batch) openInsert(t *tablecatalog.Table, schema *arrow.Schema, upserts bool) (*execution, error) {
+	if err := b.checkTable(t); err != nil {
+		return nil, err
+	}
+	columns, needsNewKeys := storedColumns(t, schema, upserts)
+	converter, err := b.attempt.newRowConverter(schema, t, columns)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case b.insert != nil && (b.insert.upserts != upserts || !b.insert.schema.Equal(columns)):
+		return nil, ErrSecondWrite
+	case b.insert != nil:
+	case needsNewKeys && b.transaction != nil:
+		_, err = b.openPending(t, errRepeatedKey)
+	case b.write != nil:
+		return nil, ErrSecondWrite
+	default:
+		err = b.beginInsert(t, columns, upserts)
+	}
+	return &execution{batch: b, add: func(rows arrow.RecordBatch) error { return converter.Each(rows, b.addNew) }}, err
+}
+
+func (b *batch) beginInsert(t *tablecatalog.Table, columns *arrow.Schema, upserts bool) error {
+	insert, err := b.attempt.openInsert(b.ctx, t, columns, upserts)
+	if err == nil {
+		b.insert = insert
+		b.write = insert.atomicWrite
+	}
+	return err
+}
+
+// addNew takes converted rows of a plain INSERT or COPY.
+func (b *batch) addNew(rows arrow.RecordBatch) error {
+	if p := b.write.pending; p != nil && !b.changesRows && !p.fits(rows) {
+		if err := b.streamPending(); err != nil {
+			return err
+		}
+	}
+	if b.insert != nil {
+		b.version++
+		return b.insert.addConverted(rows)
+	}
+	if err := b.write.checkAbsent(rows); err != nil {
+		return err
+	}
+	return b.write.replace(rows)
+}
+
+// streamPending turns the pending rows of plain INSERTs into the first rows of one that can have any size.
+func (b *batch) streamPending() error {
+	former := b.write
+	rows, err := former.pending.latest()
+	if err != nil {
+		return err
+	}
+	b.version++
+	if err := b.beginInsert(former.table, former.table.Newest().Schema, false); err != nil {
+		return err
+	}
+	former.keys.close()
+	values, _ := splitChanges(rows, true)
+	return b.insert.Add(values)
+}
+
+// openPending begins an execution that depends on the rows of its keys, as the earlier ones have left them.
+func (b *batch) openPending(t *tablecatalog.Table, repeated func(key string) error) (*atomicWrite, error) {
+	if err := b.checkTable(t); err != nil {
+		return nil, err
+	}
+	if b.write == nil {
+		readAt, err := b.transaction.snapshotOf(t)
+		if err != nil {
+			return nil, err
+		}
+		w, err := b.attempt.openChanges(b.ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		w.keys.isLongLived = true
+		if readAt != nil {
+			w.keys.addReadAt(readAt)
+		}
+		w.pending = newPendingRows(w, &b.version)
+		b.write = w
+	}
+	if b.write.pending == nil {
+		return nil, errCannotFollow
+	}
+	b.repeated = repeated
+	b.write.pending.begin(repeated)
+	return b.write, nil
+}
+
+var errCannotFollow = invalidAs(activeTransaction, "a write that depends on the table's rows cannot follow rows that are merged, "+
+	"or over %d bytes of rows; commit between them", maxPendingBytes)
+
+// openChange keeps the earliest offset of each bucket, so the commit checks each key from before any read of it.
+func (b *batch) openChange(t *tablecatalog.Table, r Request, schema *arrow.Schema) (Statement, error) {
+	if err := b.checkTable(t); err != nil {
+		return nil, err
+	}
+	if _, err := b.transaction.snapshotOf(t); err != nil {
+		return nil, err
+	}
+	c, err := b.attempt.openChange(b.ctx, t, r, schema)
+	switch {
+	case err != nil:
+	case t.Keyed():
+		c.write, err = b.openPending(t, c.repeatedKey) // its own has taken nothing
+		if err == nil {
+			c.write.keys.addReadAt(r.ReadAt)
+			b.changesRows = true
+		}
+	case r.Command != Insert:
+		b.write = c.write
+		b.logChange = c
+	case b.write == nil:
+		err = b.beginInsert(t, t.Newest().Schema, false)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.write = b.write
+	b.isClosed = r.Command != Insert
+	return &execution{batch: b, add: func(rows arrow.RecordBatch) error {
+		if !t.Keyed() {
+			b.version++
+		}
+		return c.Add(rows)
+	}}, nil
+}
+
+// finish commits the batch, or drops it if there is a cause.
+func (b *batch) finish(cause error) (err error) {
 	w := b.write
 	switch {
 	case w == nil:
 		return cause
 	case b.insert != nil:
-		_, err := b.insert.Finish(cause)
+		_, err = b.insert.Finish(cause)
+		return err
+	case b.logChange != nil:
+		_, err = b.logChange.Finish(cause)
 		return err
 	}
 	defer w.close()
-	err := cause
-	if p := w.pending; err == nil && p != nil {
-		w.pending = nil
-		err = w.add(p.rows)
+	err = cause
+	if err == nil {
+		err = w.endPending()
 	}
 	if err == nil {
-		err = w.store(errChangedTwice)
+		err = w.store(b.repeated)
 	}
 	err = w.service.conflictIfReplaced(w.table, err)
 	if err != nil && !MayHaveChanged(err) {
@@ -128,85 +274,16 @@ type execution struct {
 }
 
 func (e *execution) Add(rows arrow.RecordBatch) error {
+	if rows.NumRows() == 0 {
+		return nil
+	}
 	e.rows += rows.NumRows()
 	return e.add(rows)
 }
 
 func (e *execution) Finish(cause error) (int64, error) {
-	e.batch.write.memory.release() // the next one waits for a worker, whose statement may wait for this
+	e.batch.attempt.memory.release() // the next one waits for a worker, whose statement may wait for this
 	return e.rows, cause
 }
 
-// pendingRows has the latest row of each key that a batch writes to a primary-key table.
-type pendingRows struct {
-	keys *keyCheck
-	// rows has a [changeSchema].
-	rows  arrow.RecordBatch
-	byKey map[string]pendingRow
-	// execution is the number of the running one, and repeated makes its error for a key that it has twice.
-	execution int
-	repeated  func(key string) error
-}
-
-type pendingRow struct {
-	position  int32
-	execution int
-}
-
-func newPendingRows(w *atomicWrite) *pendingRows {
-	return &pendingRows{keys: w.keys, rows: arrowbatch.Concatenate(w.schema, nil), byKey: map[string]pendingRow{}}
-}
-
-func (p *pendingRows) begin(repeated func(key string) error) {
-	p.execution++
-	p.repeated = repeated
-}
-
-// checkAbsent fails if one of the keys has a row. It may be called on nil.
-func (p *pendingRows) checkAbsent(rows arrow.RecordBatch) error {
-	if p == nil {
-		return nil
-	}
-	return p.keys.eachKey(rows, func(key []byte, row int) error {
-		if earlier, exists := p.byKey[string(key)]; exists && earlier.execution < p.execution {
-			return invalidAs(uniqueViolation, "duplicate key: the batch has several rows with %s", p.keys.describe(rows, row))
-		}
-		return nil
-	})
-}
-
-// add does not keep the rows.
-func (p *pendingRows) add(rows arrow.RecordBatch) error {
-	if _, changes := splitChanges(rows, true); changes[0] == arrowbatch.Delete {
-		return unsupported("a batch cannot give a row another key; send each statement by itself")
-	}
-	if sizeOf(p.rows)+sizeOf(rows) > maxPendingBytes {
-		return invalidAs("54000", "the rows of a batch take more than %d bytes; send fewer at once", maxPendingBytes)
-	}
-	known := int32(p.rows.NumRows())
-	taken := make([]int32, known, known+int32(rows.NumRows()))
-	for i := range taken {
-		taken[i] = int32(i)
-	}
-	err := p.keys.eachKey(rows, func(key []byte, row int) error {
-		earlier, exists := p.byKey[string(key)]
-		switch {
-		case !exists:
-			earlier.position = int32(len(taken))
-			taken = append(taken, 0)
-		case earlier.execution == p.execution:
-			return p.repeated(p.keys.describe(rows, row))
-		}
-		taken[earlier.position] = known + int32(row)
-		p.byKey[string(key)] = pendingRow{position: earlier.position, execution: p.execution}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	p.rows, err = arrowcast.Take(arrowbatch.Concatenate(p.rows.Schema(), []arrow.RecordBatch{p.rows, rows}), taken)
-	return err
-}
-
-// maxPendingBytes is small because a worker gets those rows for each execution.
-const maxPendingBytes = 16 << 20
+func (e *execution) flush() error { return e.batch.write.flush() }

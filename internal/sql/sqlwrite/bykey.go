@@ -50,23 +50,41 @@ func (cw *constantWrite) changeByKey(ctx context.Context, a *Attempt, session Se
 			return nil, err
 		}
 	}
-	w, err := a.openChanges(ctx, t)
+	w, end, err := a.openByKey(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	defer w.close()
+	defer end()
 	columns = session.assigned(columns, cw.byKey.conditionColumns())
 	c := &keyedChange{byKey: cw.byKey, write: w, assignedColumns: assigned, states: map[string]*keyState{}}
 	given, err := c.survey(func(visit func(arrow.RecordBatch) error) error { return cw.eachGiven(a, t, columns, sets, visit) })
 	if err != nil {
 		return nil, cw.refuseOrDecline(err, noRowChanged)
 	}
+	if err := session.Transaction.checkUnchanged(w, given); err != nil {
+		return nil, err
+	}
 	counts, err := c.run(given, session, len(sets))
+	if err == nil && a.batch == nil {
+		err = w.store(errChangedTwice)
+	}
 	err = s.conflictIfReplaced(t, err)
 	if err != nil && !MayHaveChanged(err) {
 		return nil, failure(err, noRowChanged, false)
 	}
 	return counts, err
+}
+
+// openByKey is [Attempt.openChanges], or the next execution of the attempt's batch. The caller must call end.
+func (a *Attempt) openByKey(ctx context.Context, t *tablecatalog.Table) (w *atomicWrite, end func(), err error) {
+	if a.batch == nil {
+		w, err = a.openChanges(ctx, t)
+		return w, func() { w.close() }, err
+	}
+	if w, err = a.batch.openPending(t, errChangedTwice); err == nil {
+		a.batch.changesRows = true
+	}
+	return w, a.memory.release, err
 }
 
 // check returns the names of the assigned columns, which must be among the given ones.

@@ -2,7 +2,6 @@ package sqlwrite
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -107,7 +106,7 @@ func (a *Attempt) openChange(ctx context.Context, t *tablecatalog.Table, r Reque
 	if c.write, err = a.openChanges(ctx, t); err != nil {
 		return nil, err
 	}
-	c.write.keys.setReadAt(r.ReadAt)
+	c.write.keys.addReadAt(r.ReadAt)
 	return c, nil
 }
 
@@ -202,7 +201,7 @@ func (c *change) apply(action changeAction, rows arrow.RecordBatch) (err error) 
 	case added == nil:
 		return w.remove(removed)
 	case removed == nil:
-		if err := cmp.Or(w.pending.checkAbsent(added), w.keys.checkAbsent(added)); err != nil {
+		if err := w.checkAbsent(added); err != nil {
 			return err
 		}
 		return w.replace(added)
@@ -234,7 +233,7 @@ func (c *change) update(old, rows arrow.RecordBatch) error {
 	if err != nil {
 		return err
 	}
-	if err := w.keys.checkAbsent(arrived); err != nil {
+	if err := w.checkAbsent(arrived); err != nil {
 		return err
 	}
 	if err := w.remove(left); err != nil {
@@ -268,7 +267,7 @@ func (c *change) Finish(cause error) (int64, error) {
 // repeatedKey returns the error for a key that the statement has twice, with the code that PostgreSQL gives its usual cause.
 func (c *change) repeatedKey(key string) error {
 	if c.command == Update || !slices.ContainsFunc(c.actions, func(a changeAction) bool { return a.removes }) {
-		return invalidAs(uniqueViolation, "duplicate key: the statement has several rows with %s", key)
+		return errRepeatedKey(key)
 	}
 	return errChangedTwice("the row with " + key)
 }

@@ -134,7 +134,7 @@ func (cw *constantWrite) refuseOrDecline(err error, outcome string) error {
 
 // run returns the number of rows for each set of parameters.
 func (cw *constantWrite) run(ctx context.Context, s *Service, session Session, sets [][]pgtypes.Value) (counts []int64, err error) {
-	err = s.Retry(ctx, noWorker{}, func(ctx context.Context, a *Attempt) (err error) {
+	run := func(ctx context.Context, a *Attempt) (err error) {
 		a.now = a.now.In(session.zone())
 		if cw.byKey != nil {
 			counts, err = cw.changeByKey(ctx, a, session, sets)
@@ -143,7 +143,12 @@ func (cw *constantWrite) run(ctx context.Context, s *Service, session Session, s
 		rows, err := cw.insert(ctx, a, session, sets)
 		counts = slices.Repeat([]int64{rows / int64(len(sets))}, len(sets))
 		return err
-	})
+	}
+	if session.Transaction != nil {
+		err = session.Transaction.Run(ctx, run)
+	} else {
+		err = s.Retry(ctx, noWorker{}, run)
+	}
 	return counts, err
 }
 
@@ -169,7 +174,7 @@ func (cw *constantWrite) insert(ctx context.Context, a *Attempt, session Session
 	if err != nil {
 		return 0, cw.refuseOrDecline(err, noRowStored)
 	}
-	write, err := a.openInsert(ctx, t, last.Schema(), false)
+	write, err := a.openRows(ctx, t, last.Schema())
 	if err != nil {
 		return 0, err
 	}

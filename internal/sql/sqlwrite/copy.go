@@ -31,14 +31,25 @@ type Copy struct {
 }
 
 // Copy stores all rows or none, and returns their number once they are durable. Its error says what was stored.
-func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64, _ error) {
+func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64, err error) {
+	if session.Transaction == nil {
+		return s.firstAttempt().copy(ctx, c, session)
+	}
+	err = session.Transaction.runOnce(ctx, func(ctx context.Context, a *Attempt) (err error) {
+		rows, err = a.copy(ctx, c, session)
+		return err
+	})
+	return rows, err
+}
+
+func (a *Attempt) copy(ctx context.Context, c Copy, session Session) (int64, error) {
 	p := newParser(c.Into, true)
 	into := p.destination()
 	p.end()
 	if p.err != nil {
 		return 0, p.err
 	}
-	t, columns, err := into.find(ctx, s, session)
+	t, columns, err := into.find(ctx, a.service, session)
 	if err != nil {
 		return 0, err
 	}
@@ -52,13 +63,12 @@ func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64
 		newBuilder = sqlrows.NewBinaryBuilder
 	}
 	builder := newBuilder(columns, session.Zone)
-	attempt := s.firstAttempt()
-	attempt.now = attempt.now.In(session.zone())
-	write, err := attempt.openInsert(ctx, t, builder.Schema(), false)
+	a.now = a.now.In(session.zone())
+	write, err := a.openRows(ctx, t, builder.Schema())
 	if err != nil {
 		return 0, err
 	}
-	input := &reservingReader{data: c.Begin(len(columns)), write: write}
+	input := &reservingReader{data: c.Begin(len(columns)), ctx: ctx, memory: a.memory}
 	input.flush = func() error {
 		rows := builder.Take()
 		builder = newBuilder(columns, session.Zone)
@@ -84,7 +94,7 @@ func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64
 			err = builder.Append(texts)
 		}
 		if err == nil {
-			err = write.memory.cover(ctx, int64(builder.Size()))
+			err = a.memory.cover(ctx, int64(builder.Size()))
 		}
 		if err == nil && builder.IsFull() {
 			err = session.add(ctx, write, builder.Take())

@@ -33,6 +33,8 @@ type Session struct {
 	Notice func(string)
 	// Admit returns when some rows may be stored.
 	Admit func(context.Context, arrow.RecordBatch) error
+	// Transaction, unless it is nil, takes the rows of INSERT, COPY, UPDATE and DELETE, which then wait for its commit.
+	Transaction *Transaction
 }
 
 // assigned returns the columns as package sqlrows is to read their values. The first few are compared, so those are never rounded.
@@ -133,6 +135,47 @@ func (d *Direct) Mistake() error {
 		return nil
 	}
 	return d.err
+}
+
+// Target returns the schema, or "", and the table of a statement with constants. Both are "" for another. It may be called on nil.
+func (d *Direct) Target() (schema, table string) {
+	if !d.ChangesRows() {
+		return "", ""
+	}
+	named := d.constants.into.table
+	if len(named) > 1 {
+		schema = named[0].text
+	}
+	return schema, named.table().text
+}
+
+// IsSkipped reports whether the statement only gives a warning, such as COMMENT. It may be called on nil.
+func (d *Direct) IsSkipped() bool {
+	if d == nil {
+		return false
+	}
+	switch definition := d.definition.(type) {
+	case skipped, index, trigger:
+		return true
+	case alteration:
+		return definition.onlyWarns()
+	}
+	return false
+}
+
+// checkedDefinition can find its usual mistakes without running.
+type checkedDefinition interface {
+	check(context.Context, *Service, Session) error
+}
+
+// Check returns an error that a definition would have if it ran now, such as that of a missing table. It changes nothing, and does not find all.
+func (s *Service) Check(ctx context.Context, d *Direct, session Session) error {
+	checked, canCheck := d.definition.(checkedDefinition)
+	if d.err != nil || !canCheck {
+		return d.err
+	}
+	session.Notice = nil // running it gives them
+	return checked.check(ctx, s, session)
 }
 
 // hasQueryOrSuccessor reports whether a statement creates a table or view AS a query, or another follows it.

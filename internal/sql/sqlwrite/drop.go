@@ -27,7 +27,23 @@ func parseTableDrop(p *parser) (d tableDrop) {
 
 // run checks all names and rights before it drops the first table.
 func (d tableDrop) run(ctx context.Context, s *Service, session Session) error {
-	var tables []string
+	tables, err := d.find(ctx, s, session)
+	if err != nil {
+		return err
+	}
+	if d.cascade {
+		return dropEach(ctx, tables, s.o.Tables.DDL.DropWithViews)
+	}
+	return dropEach(ctx, tables, s.o.Tables.DDL.DropTable)
+}
+
+func (d tableDrop) check(ctx context.Context, s *Service, session Session) error {
+	_, err := d.find(ctx, s, session)
+	return err
+}
+
+// find returns the full names of the tables, if the caller may drop them.
+func (d tableDrop) find(ctx context.Context, s *Service, session Session) (tables []string, _ error) {
 	for _, table := range d.tables {
 		t, err := s.find(ctx, session, table)
 		switch {
@@ -35,21 +51,18 @@ func (d tableDrop) run(ctx context.Context, s *Service, session Session) error {
 			session.skip("table %.100q does not exist", table.table().text)
 			continue
 		case err != nil:
-			return err
+			return nil, err
 		case s.o.Catalog.IsView(t.ID):
-			return invalidAs("42809", "%q is a view; use DROP MATERIALIZED VIEW", t.Name)
+			return nil, invalidAs("42809", "%q is a view; use DROP MATERIALIZED VIEW", t.Name)
 		}
 		if err := s.authorize(ctx, t.Name, auth.Delete); err != nil {
-			return err
+			return nil, err
 		}
 		if !slices.Contains(tables, t.Name) {
 			tables = append(tables, t.Name)
 		}
 	}
-	if d.cascade {
-		return dropEach(ctx, tables, s.o.Tables.DDL.DropWithViews)
-	}
-	return dropEach(ctx, tables, s.o.Tables.DDL.DropTable)
+	return tables, nil
 }
 
 // dropEach skips what has gone meanwhile, as a view does with its source.

@@ -46,6 +46,8 @@ type keyCheck struct {
 	keys   int64
 	// isOutdated is set if a lookup has failed because the table has changed.
 	isOutdated bool
+	// isLongLived is set if it serves several statements, each of which must find the rows that were stored before it began.
+	isLongLived bool
 }
 
 // rowSource passes all rows of a statement to visit.
@@ -59,10 +61,13 @@ func (s *Service) newKeyCheck(ctx context.Context, t *tablecatalog.Table) *keyCh
 	}
 }
 
-// setReadAt is for a statement whose query has read the table after taking these offsets.
-func (k *keyCheck) setReadAt(offsets []protocol.BucketOffset) {
+// addReadAt is for a statement whose query has read the table after taking these offsets. A bucket keeps an earlier one.
+func (k *keyCheck) addReadAt(offsets []protocol.BucketOffset) {
 	for _, at := range offsets {
-		k.readAt[tableservice.BucketID(at.Bucket)] = at.Offset
+		id := tableservice.BucketID(at.Bucket)
+		if _, isKnown := k.readAt[id]; !isKnown {
+			k.readAt[id] = at.Offset
+		}
 	}
 	k.isComplete = true
 }
@@ -120,7 +125,7 @@ func (k *keyCheck) eachStored(rows arrow.RecordBatch, visit func(arrow.RecordBat
 	lookups, ctx := errgroup.WithContext(k.ctx)
 	lookups.SetLimit(concurrentReads)
 	for _, g := range groups {
-		if k.since[g.Target] == 0 { // the bucket was empty
+		if k.since[g.Target] == 0 && !k.isLongLived { // the bucket was empty
 			continue
 		}
 		lookUp := func() error {

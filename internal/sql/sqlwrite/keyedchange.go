@@ -73,7 +73,7 @@ func (c *keyedChange) survey(given rowSource) (rowSource, error) {
 	return func(visit func(arrow.RecordBatch) error) error { return visit(only) }, err
 }
 
-// run returns the number of changed rows for each set of parameters.
+// run gives the write its rows, and returns the number of changed ones for each set of parameters.
 func (c *keyedChange) run(given rowSource, session Session, sets int) ([]int64, error) {
 	w := c.write
 	isWhole, err := w.service.o.Tables.Access.BeginWholeRead(w.ctx, w.table)
@@ -94,10 +94,10 @@ func (c *keyedChange) run(given rowSource, session Session, sets int) ([]int64, 
 	if c.rows > 1 && !isWhole(w.ctx) { // the commit does not check the keys that it leaves as they are
 		return nil, conflict(w.table)
 	}
-	if c.deletes && w.rows > 0 {
+	if c.deletes && slices.Max(c.counts) > 0 {
 		w.service.o.Tables.Access.AuditDelete(w.ctx, w.table.Name)
 	}
-	return c.counts, w.store(errChangedTwice)
+	return c.counts, nil
 }
 
 var errSliceTooLarge = errors.New("the stored rows of a slice need more memory than is reserved")
@@ -138,7 +138,7 @@ func (c *keyedChange) changeAll(given arrow.RecordBatch) error {
 func (c *keyedChange) lookUp(slice *keySlice, limit int64) (size int64, _ error) {
 	w := c.write
 	var parts []arrow.RecordBatch
-	err := w.keys.eachStored(slice.given, func(stored arrow.RecordBatch) error {
+	err := w.eachCurrent(slice.given, func(stored arrow.RecordBatch) error {
 		if stored.NumRows() == 0 {
 			return nil
 		}

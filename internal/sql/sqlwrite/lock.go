@@ -38,7 +38,7 @@ func isConflict(err error) bool {
 	return is
 }
 
-var errTooManyConflicts = codedError{code: "40001", err: tableservice.Errorf(tableservice.Aborted,
+var errTooManyConflicts = codedError{code: serializationFailure, err: tableservice.Errorf(tableservice.Aborted,
 	"other writes to the table have kept the statement from committing; run it again, or change fewer rows at once")}
 
 // successor returns a table as it is now or, if it was replaced, the one that has its name.

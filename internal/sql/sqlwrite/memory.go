@@ -119,8 +119,9 @@ func (r *reservation) releaseKept() {
 // reservingReader makes a COPY reserve the memory for a long row while that is being read, and release its memory while it waits
 // for its client. That client may itself be waiting for another COPY, which needs the memory.
 type reservingReader struct {
-	data  io.Reader
-	write *atomicInsert
+	data   io.Reader
+	ctx    context.Context
+	memory *reservation
 	// flush stores the complete rows and frees their buffers. It runs in another goroutine, but only while Read waits.
 	flush func() error
 	// rowBytes is what was read since the caller last set it to 0.
@@ -137,10 +138,10 @@ func (r *reservingReader) Read(buffer []byte) (n int, err error) {
 	if r.err != nil {
 		return 0, r.err
 	}
-	if err := r.write.memory.cover(r.write.ctx, r.rowBytes); err != nil {
+	if err := r.memory.cover(r.ctx, r.rowBytes); err != nil {
 		return 0, err
 	}
-	if r.write.memory.rows > 0 && r.rowBytes <= largeRowsBytes {
+	if r.memory.rows > 0 && r.rowBytes <= largeRowsBytes {
 		n, err = r.readOrRelease(buffer)
 	} else {
 		n, err = r.data.Read(buffer)
@@ -170,6 +171,6 @@ func (r *reservingReader) readOrRelease(buffer []byte) (int, error) {
 
 func (r *reservingReader) release() {
 	r.err = r.flush()
-	r.write.memory.release()
+	r.memory.release()
 	r.released <- struct{}{}
 }

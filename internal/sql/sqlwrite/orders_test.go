@@ -170,6 +170,52 @@ func TestEveryOrderOfAnUpdateAClientsWriteAndATakeover(t *testing.T) {
 	})
 }
 
+// The client's write comes between the statements of a transaction, or at any step of its commit.
+func TestEveryOrderOfATransactionAClientsWriteAndATakeover(t *testing.T) {
+	orders.Explore(t, orders.DefaultBound(), func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		var leader, first, second *rig
+		w.Prepare("the table is filled", func(context.Context) {
+			n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), w.Store("A", mem.New()))
+			leader = newRig(w.T, n, n.Meta, n.Catalog)
+			leader.createNoted(protocol.Options{PrimaryKey: []string{"id"}, Buckets: 2})
+			first = leader.connect(w.OpenLog("A", metadata))
+			second = leader.connect(w.OpenLog("B", metadata))
+		})
+		var answer, written error
+		w.Step("A", "updates rows of two buckets in two statements, and commits", func(ctx context.Context) {
+			within, tx := first.begin(ctx, nil)
+			defer tx.Rollback()
+			for _, keys := range []string{"1, 2, 3", "4, 5, 6"} {
+				_, answer = first.service.Run(ctx, Parse("update t set n = 9 where id in ("+keys+")", true), within.session)
+				if answer != nil {
+					return
+				}
+				_ = w.Call(ctx, orders.Request{Process: "A", Operation: "idle", Kinds: []orders.Kind{orders.Delay}}) // a delay does not fail
+			}
+			answer = tx.Commit()
+		})
+		w.Step("C", "writes another column of one", func(ctx context.Context) { written = leader.writeNote(ctx, 1, "kept") })
+		w.Step("B", "takes the load over", second.takeOver)
+		w.Settle()
+		var stored string
+		w.Prepare("what is left is taken over, and the table is read", func(ctx context.Context) {
+			leader.takeOver(ctx)
+			stored = strings.Join(leader.rows("t"), " ")
+		})
+		switch updated := strings.Count(stored, ",9,"); {
+		case written == nil && !strings.Contains(stored, "kept"):
+			w.Failf("the client's write is lost: %s", stored)
+		case updated%6 != 0, updated == 0 && answer == nil, updated == 6 && answer != nil && !MayHaveChanged(answer):
+			w.Failf("the table has %s after the answer %v", stored, answer)
+		case leader.isLocked():
+			w.Failf("the table is still locked")
+		case cmp.Or(answer, written) != nil && !w.HasSchedule():
+			w.Failf("without a fault: %v, %v", answer, written)
+		}
+	})
+}
+
 // The load's rows lack a column that a new row needs, so they can only be merged into stored ones.
 func TestEveryOrderOfALoadOfPartialRowsAndADelete(t *testing.T) {
 	orders.Explore(t, orders.DefaultBound(), func(w *orders.World) {

@@ -32,20 +32,33 @@ func parseTruncation(p *parser) (t truncation) {
 	return t
 }
 
-// run checks all names and rights before it empties the first table.
-func (t truncation) run(ctx context.Context, s *Service, session Session) error {
-	var tables []*tablecatalog.Table
+func (t truncation) check(ctx context.Context, s *Service, session Session) error {
+	_, err := t.find(ctx, s, session)
+	return err
+}
+
+// find returns the tables, if the caller may empty them.
+func (t truncation) find(ctx context.Context, s *Service, session Session) (tables []*tablecatalog.Table, _ error) {
 	for _, name := range t.tables {
 		table, err := s.find(ctx, session, name)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if err := s.authorizeRebuild(ctx, table); err != nil {
-			return err
+			return nil, err
 		}
 		if !slices.ContainsFunc(tables, func(other *tablecatalog.Table) bool { return other.ID == table.ID }) {
 			tables = append(tables, table)
 		}
+	}
+	return tables, nil
+}
+
+// run checks all names and rights before it empties the first table.
+func (t truncation) run(ctx context.Context, s *Service, session Session) error {
+	tables, err := t.find(ctx, s, session)
+	if err != nil {
+		return err
 	}
 	var emptied []string
 	for _, table := range tables {

@@ -169,7 +169,7 @@ func TestPostgres_SettingsFollowTransactionBlocks(t *testing.T) {
 		"begin isolation level repeatable read", "[]", "show transaction_isolation", "[[repeatable read]]",
 		"set local time zone -3", "[]", "set app.tenant to 7", "[]", "show timezone", "[[Etc/GMT+3]]",
 		"savepoint s", "[]", "set app.tenant to 8", "[]",
-		"insert into t values (4, 'x')", "25001", "select 1", "25P02", "rollback to s", "[]",
+		"insert into t values (3, 'x')", "23505", "select 1", "25P02", "rollback to s", "[]",
 		"commit", "[]", "show timezone", "[[Europe/Berlin]]", "show app.tenant", "[[7]]",
 		"begin", "[]", "reset all", "[]", "show timezone", "[[UTC]]", "rollback", "[]", "show timezone", "[[Europe/Berlin]]",
 		"set default_transaction_read_only = true", "[]", "delete from t where id = 1", "25006",
@@ -178,13 +178,14 @@ func TestPostgres_SettingsFollowTransactionBlocks(t *testing.T) {
 	require.Equal(t, "[[5s]]", queryText(f.ctx, f.connect("options=-c%20statement_timeout%3D5s"), "show statement_timeout"))
 }
 
-func TestPostgres_ARepeatableReadFailsOnceItsTableHasChanged(t *testing.T) {
+func TestPostgres_ARepeatableReadKeepsTheRowsOfItsFirstQuery(t *testing.T) {
 	t.Parallel()
 	f := startPostgres(t, nodetest.New(t))
 	const count, lookup = "select count(*) from t", "select name from t where id = 1"
 	f.expect("set session characteristics as transaction isolation level serializable", "[]", "begin", "[]", count, "[[3]]", lookup, "[[Ana]]")
-	f.write(people, `[1,"Bo"]`)
-	f.expect(lookup, "40001", "rollback and chain", "[]", lookup, "[[Bo]]", count, "[[3]]", "commit", "[]")
+	f.write(people, `[1,"Bo"] [9,"z"]`)
+	f.expect(lookup, "[[Ana]]", count, "[[3]]", "select max(id) from t", "[[3]]", "delete from t where id = 2", "0A000")
+	f.expect("rollback and chain", "[]", lookup, "[[Bo]]", "commit", "[]", "delete from t where id = 9", "[]")
 
 	f.expect("set autocommit_writes = on", "[]", "begin", "[]", count, "[[3]]", "insert into t values (4, 'x')", "[]", count, "[[4]]")
 	f.write(people, `[5,"y"]`)
@@ -195,8 +196,13 @@ func TestPostgres_ARepeatableReadFailsOnceItsTableHasChanged(t *testing.T) {
 	f.expect(count, "[[6]]", "commit", "[]")
 
 	const begin = "begin isolation level repeatable read"
-	f.expect(begin, "[]", "select 1", "[[1]]", count, "[[6]]", "commit", "[]", begin, "[]", "select 1", "[[1]]")
-	f.write(people, `[7,"w"]`)
+	f.expect(begin, "[]", "select 1", "[[1]]")
+	f.write(people, `[1,"Cy"] [7,"w"]`)
+	f.expect(count, "[[6]]", "update t set name = 'x' where id = 2", "[]", "update t set name = 'x' where id = 1", "40001", "rollback", "[]")
+
+	f.expect(begin, "[]", count, "[[7]]")
+	require.NoError(t, f.DropTable(f.ctx, "t"))
+	f.create(people, protocol.Options{})
 	f.expect(count, "40001")
 }
 

@@ -3,6 +3,7 @@ package integration
 import (
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -27,14 +28,16 @@ func TestPostgres_DefinitionsFollowTheSessionAndFailWithTheirSQLState(t *testing
 		"create table stock (n bigint)", "[]", "create table stock (a int)", "42P07", "create table kafka.x (a int)", "42000",
 		"alter table stock rename to goods", "[]", "drop table stock", "42P01", "create index on goods (n)", "[]",
 		"create table u (like goods)", "0A000", "select count(*) from shop.goods", "[[0]]",
-		"begin", "[]", "drop table goods", "25001", "rollback", "[]", "begin", "[]", "drop schema shop cascade", "25001", "rollback", "[]",
+		"begin", "[]", "drop table goods", "[]", "select n from goods", "25001", "rollback", "[]",
+		"begin", "[]", "drop table absent", "42P01", "rollback", "[]", "begin", "[]", "drop schema shop cascade", "[]", "rollback", "[]",
+		"begin", "[]", "alter table goods rename to wares", "[]", "set search_path = other", "[]", "commit", "[]", "select n from shop.wares", "[]",
 		"drop schema shop cascade", "[]", "select n from goods", "42P01",
 	)
 	var batch pgx.Batch
 	batch.Queue("drop table t")
 	batch.Queue("drop table absent")
-	require.ErrorContains(t, f.db.SendBatch(f.ctx, &batch).Close(), "not rolled back (statements that wrote: 1,")
-	f.expect("select id from t", "42P01")
+	require.Equal(t, "25001", sqlState(f.db.SendBatch(f.ctx, &batch).Close()))
+	f.expect("select count(*) from t", "[[3]]")
 
 	batch = pgx.Batch{}
 	batch.Queue("create table kept (n int)")
@@ -47,7 +50,7 @@ func TestPostgres_AQueryRunsItsWritesInOrderAndSaysWhichStay(t *testing.T) {
 	t.Parallel()
 	f := startPostgres(t, nodetest.New(t))
 	long := "insert into notes values " + strings.Repeat("('"+strings.Repeat(";", 300)+"'), ", 1000) + "('last');"
-	query := "create table notes (note text);; -- a comment;\n" + long + long + "select 1"
+	query := "create table notes (note text);; -- a comment;\n" + long + long + "select count(*) from notes"
 	_, err := f.db.Exec(f.ctx, query)
 	require.ErrorContains(t, err, "No statement of this query has run")
 	_, err = f.db.Exec(f.ctx, "set autocommit_writes = on;"+query)
@@ -61,13 +64,53 @@ func TestPostgres_AQueryRunsItsWritesInOrderAndSaysWhichStay(t *testing.T) {
 	f.expect("select count(*) from notes", "[[2003]]")
 }
 
-func TestPostgres_WritesInATransactionNeedTheOptionAndCannotBeRolledBack(t *testing.T) {
+func TestPostgres_ATransactionTakesEffectAtItsCommitOrIsRefused(t *testing.T) {
 	t.Parallel()
 	f := startPostgres(t, nodetest.New(t))
-	_, err := f.db.Exec(f.ctx, "begin; create table notes (n int); commit")
+	other := f.connect("")
+	const count = "select count(*) from t"
+	f.expect("create table u (id int)", "[]", "begin", "[]", "insert into t values (4, 'x'), (5, 'y')", "[]", "delete from t where id = 1", "[]")
+	_, err := f.db.PgConn().CopyFrom(f.ctx, strings.NewReader("6\tz\n"), "copy t from stdin")
+	require.NoError(t, err)
+	require.Equal(t, "[[3]]", queryText(f.ctx, other, count))
+	f.expect("select count(*) from u", "[[0]]", "commit", "[]", count, "[[5]]")
+
+	for _, misfit := range []string{"insert into u values (1)", "truncate t", "drop table u", count, "select name from t where id = 7"} {
+		f.expect("begin", "[]", "insert into t values (7, 'x')", "[]", misfit, "25001", "commit", "[]", count, "[[5]]")
+		_, err = f.db.Exec(f.ctx, "create table left_behind (n int); insert into t values (7, 'x'); "+misfit)
+		require.Equal(t, "25001", sqlState(err))
+		f.expect(count, "[[5]]", "select n from left_behind", "42P01")
+	}
+
+	f.expect(
+		"begin", "[]", "savepoint a", "[]", "insert into u values (1)", "[]", "rollback to a", "[]",
+		"insert into t values (7, 'x')", "[]", "savepoint b", "[]", "insert into t values (2, 'x')", "23505", "rollback to b", "[]", "commit", "[]",
+		"begin", "[]", "insert into t values (8, 'x')", "[]", "savepoint c", "[]", "insert into t values (9, 'x')", "[]", "rollback to c", "0A000",
+		"commit", "[]", count, "[[6]]", "select count(*) from u", "[[0]]",
+		"begin", "[]", "create table if not exists u (id int)", "[]", "insert into u values (1)", "[]", "rollback", "[]",
+		"begin", "[]", "update t set name = 'own' where id = 2", "[]",
+	)
+	require.Equal(t, "[]", queryText(f.ctx, other, "update t set name = 'other' where id = 2"))
+	f.expect("commit", "40001", "select name from t where id = 2", "[[other]]")
+
+	insert := func(id string) []pgproto3.FrontendMessage {
+		return []pgproto3.FrontendMessage{
+			&pgproto3.Parse{Query: "insert into t values ($1, 'x')"}, &pgproto3.Bind{Parameters: [][]byte{[]byte(id)}}, &pgproto3.Execute{},
+			&pgproto3.Close{ObjectType: 'P'}, &pgproto3.Flush{},
+		}
+	}
+	require.Equal(t, "12C312EZ", f.exchange(slices.Concat(insert("20"), insert("2"))...))
+	require.Equal(t, "12C312C3Z", f.exchange(slices.Concat(insert("20"), insert("21"))...))
+	f.expect(count, "[[8]]")
+}
+
+func TestPostgres_WritesWithAutocommitWritesCannotBeRolledBack(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	_, err := f.db.Exec(f.ctx, "begin; drop table t; create table t (n int); commit")
 	require.ErrorContains(t, err, "SET autocommit_writes = on")
 	f.expect(
-		"rollback", "[]", "set autocommit_writes = on", "[]",
+		"set autocommit_writes = on", "[]",
 		"begin", "[]", "create table notes (n int)", "[]", "insert into notes values (1)", "[]", "commit", "[]",
 		"begin read only", "[]", "truncate notes", "25006", "rollback", "[]",
 		"begin", "[]", "insert into notes values (2)", "[]", "savepoint s", "[]", "rollback to s", "[]",
@@ -176,7 +219,7 @@ func TestPostgres_CopyTakesItsDataInAnyMessagesAndSurvivesAFailure(t *testing.T)
 		&pgproto3.CopyData{Data: []byte("\uFEFFAda,")}, &pgproto3.CopyData{Data: []byte("99\r\n")}, &pgproto3.CopyDone{},
 	)
 	require.Equal(t, "12GCZ", answers)
-	f.expect("select name from t where id = 99", "[[Ada]]", "begin", "[]", "copy t from stdin", "25001")
+	f.expect("select name from t where id = 99", "[[Ada]]", "begin read only", "[]", "copy t from stdin", "25006")
 }
 
 func TestAccess_StatementsThatDefineAndFillTablesNeedTheRightsOfTheirOperations(t *testing.T) {

@@ -210,7 +210,7 @@ class Changes(TwoServers):
     def test_only_changes_of_lasting_tables_count_in_a_query(self) -> None:
         self.ours.execute("create table t (id int)")
         self.ours.execute("create temp table a (id int); insert into a values (1); with w as (select 1) update a set id = 2; insert into t select * from a")
-        twice = "insert into t values (3); insert into t values (4)"
+        twice = "delete from t; insert into t values (4)"
         for query in twice, f"create temp table t (id int); drop table t; {twice}", f"create temp table t (id int); discard temp; {twice}":
             self.assertEqual(self.outcome(self.ours, query, None), "25001")
         self.assertEqual(self.ours.execute("select * from t").fetchall(), [(2,)])
@@ -340,7 +340,6 @@ class Changes(TwoServers):
             ("insert into t (id, n) values (%s, %s) on conflict (id) do update set n = excluded.n", [(1, 1), (30, 2), (30, 3), (1, None)]),
             ("insert into t (id, n) values (%s, %s) on conflict do nothing", [(1, 7), (31, 2), (31, 3)]),
             ("update t set note = %s where id = %s", [("a", 1), ("b", 99), ("c", 1)]),
-            ("update t set n = n + %s where id = %s", [(1, 2), (1, 2)]),
             ("insert into t (id, note) values (%s, %s)", [(40, 1.5), (41, 2.5)]),
             ("delete from t where id = %s", [(4,), (4,), (5,)]),
             ("insert into t (id, n) values (%s, %s + 1)", [(50, 1), (51, 2), (52, 3)]),
@@ -363,6 +362,9 @@ class Changes(TwoServers):
                     outcomes.append(error.sqlstate)
             self.assertEqual(outcomes[1], outcomes[0], statement)
             self.both("select * from t")
+        with self.assertRaises(psycopg.errors.ActiveSqlTransaction):
+            self.ours.cursor().executemany("update t set n = n + %s where id = %s", [(1, 2), (1, 2)])
+        self.both("select * from t")
 
     def test_a_batch_that_reads_its_own_table_is_refused_unless_each_write_may_take_effect_at_once(self) -> None:
         self.create("id")

@@ -204,9 +204,10 @@ class Cutoffs(unittest.TestCase):
             node.start()
         until("the cluster is whole", lambda: all(node.is_ready() for node in self.nodes))
 
-    def execute(self, statement: str) -> None:
+    def execute(self, *statements: str) -> None:
         with psycopg.connect(self.link.url, autocommit=True) as db:
-            db.execute(statement.encode())
+            for statement in statements:
+                db.execute(statement.encode())
 
     def test_a_copy_is_finished_if_its_node_ends_while_the_rows_arrive(self) -> None:
         rows = 10 * ROWS
@@ -223,7 +224,7 @@ class Cutoffs(unittest.TestCase):
 
         for fault in "stop the node", "kill the node":
             with self.subTest(fault), ThreadPoolExecutor() as pool:
-                self.execute("drop table if exists arrivals; create table arrivals (note text)")
+                self.execute("drop table if exists arrivals", "create table arrivals (note text)")
                 answer = pool.submit(copy)
                 until("the first rows arrive", count)
                 self.strike(fault)
@@ -264,7 +265,7 @@ class Cutoffs(unittest.TestCase):
         points = [(b"copy ", 7 << 20, 0.0), (insert, 0, 0.1), (insert, 0, 0.3), (insert, 0, 0.6)]
         for fault, point in ((fault, point) for fault in FAULTS for point in points):
             with self.subTest(fault=fault, point=point):
-                self.execute("drop schema if exists raw cascade; create table raw.orders (id bigint, note text)")
+                self.execute("drop schema if exists raw cascade", "create table raw.orders (id bigint, note text)")
                 self.execute(f"insert into raw.orders values (1, '{'1' * 60}')")
                 self.assertEqual(self.cut_off(fault, point, command, env), expected)
 

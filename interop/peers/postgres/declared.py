@@ -283,29 +283,30 @@ class Declared(unittest.TestCase):
         self.ours.execute("set skip_constraints = on")
         self.assertEqual([outcome(self.ours, each) for each in statements], [None] * len(statements))
 
-    def test_a_repeatable_read_fails_only_if_its_tables_have_changed_since_its_first_query(self) -> None:
+    def test_a_repeatable_read_keeps_the_rows_of_its_first_query_until_they_are_gone(self) -> None:
         other = connect(self.port)
         other.execute("create table left_side (n int); create table right_side (n int primary key); create view over_left as select * from left_side")
         left, right = "select sum(n) from over_left", "select sum(n) from right_side"
-        for first, change, second, fails in (
-            (left, "insert into right_side values (1)", right, True),
-            (left, "select 1", right, False),
-            (left, "insert into left_side values (1)", right, True),
-            (left, "insert into left_side values (1)", left, True),
-            (left, "insert into left_side values (2)", "select 1 + 1", False),
-            (right, "select 1", left, False),
-            (right, "delete from left_side where n = 2", left, True),
-            (right, "truncate left_side", left, True),
-            (right, "select 1", left, False),
-            ("select 1", "delete from right_side", right, True),
-            ("select 1", "insert into left_side values (1)", right, False),
-            ("show timezone", "insert into right_side values (2)", right, False),
+        for first, changes, second, fails in (
+            (left, "insert into right_side values (1)", right, False),
+            (left, "insert into left_side values (1)", left, False),
+            (right, "insert into left_side values (2), (3)", left, False),
+            (right, "update right_side set n = 5", "select n from right_side where n = 1", False),
+            (right, "delete from left_side where n = 2", left, False),
+            (left, "delete from left_side where n = 3", "select count(*) from left_side", False),
+            ("select 1", "delete from right_side", right, False),
+            ("select 1", "drop table right_side; create table right_side (n int)", right, True),
         ):
-            with self.subTest(first=first, change=change, second=second):
+            with self.subTest(first=first, changes=changes, second=second):
+                before = self.ours.execute(second).fetchall()
                 self.ours.execute("begin isolation level repeatable read")
                 self.ours.execute(first)
-                other.execute(change.encode())
-                self.assertEqual(outcome(self.ours, second) == NOT_SERIALIZABLE, fails)
+                for change in changes.split("; "):
+                    other.execute(change.encode())
+                if fails:
+                    self.assertEqual(outcome(self.ours, second), NOT_SERIALIZABLE)
+                else:
+                    self.assertEqual(self.ours.execute(second).fetchall(), before)
                 self.ours.execute("rollback")
 
 

@@ -147,7 +147,9 @@ class Loaders(Scene):
                         db.commit()
                 self.assert_same("select * from orders order by id", count)
         with adbc.connect(self.plain_url) as db, db.cursor() as cursor:
-            self.assertRaisesRegex(adbc.Error, "autocommit_writes", cursor.adbc_ingest, "others", rows)
+            self.assertEqual(cursor.adbc_ingest("committed", rows), 5000)
+            db.commit()
+            self.assertRaisesRegex(adbc.Error, "autocommit_writes", cursor.adbc_ingest, "committed", rows, mode="replace")
         with adbc.connect(self.plain_url, autocommit=True) as db, db.cursor() as cursor:
             self.assertEqual(cursor.adbc_ingest("others", rows), 5000)
 

@@ -121,24 +121,26 @@ class Psycopg(unittest.TestCase):
         self.db.execute("set statement_timeout = '200ms'")
         self.assertRaisesRegex(errors.QueryCanceled, "statement timeout", self.one, ENDLESS)
 
-    def test_statements_write_only_outside_a_transaction_block(self) -> None:
+    def test_the_writes_of_a_block_take_effect_at_its_commit(self) -> None:
         self.db.execute("set search_path = shop")
         self.db.execute("""create table "default".copied as select id, city as user from orders""")
         insert = "insert into copied (id, user) values (%s, %s)"
         self.assertEqual(self.db.execute(insert, ["4", "x"]).statusmessage, "INSERT 0 1")
         self.assertRaises(errors.InvalidTextRepresentation, self.db.execute, insert, ["4.5", "x"])
-        with self.assertRaises(errors.ActiveSqlTransaction), self.db.transaction():
-            self.db.execute(insert, [5, "y"])
-        with self.assertRaises(errors.ActiveSqlTransaction), self.db.transaction():
-            self.db.execute("with c as (select 6, 'z') insert into copied select * from c")
-        self.assertEqual(self.one("select count(*), max(id) from copied"), (4, 4))
+        for rolls_back in True, False:
+            with self.db.transaction(force_rollback=rolls_back):
+                self.db.execute(insert, [5, "y"])
+                self.db.execute("with c as (select 6, 'z') insert into copied select * from c")
+        self.assertEqual(self.one("select count(*), max(id) from copied"), (6, 6))
 
-    def test_a_failed_batch_says_what_it_has_stored(self) -> None:
+    def test_a_failed_batch_stores_nothing_or_says_what_it_has_stored(self) -> None:
         self.db.execute("create table batched as select 0::int as n")
         rows = [[1], [2], [2**40]]
         self.assertRaises(errors.NumericValueOutOfRange, self.db.cursor().executemany, "insert into batched values (%s::bigint)", rows)
         self.assertRaises(errors.NumericValueOutOfRange, self.db.cursor().executemany, "insert into batched select %s::bigint", rows)
         self.assertEqual(self.one("select count(*) from batched"), (1,))
+        self.assertRaises(errors.ActiveSqlTransaction, self.db.cursor().executemany, "update batched set n = n + %s::bigint", rows)
+        self.db.execute("set autocommit_writes = on")
         with self.assertRaisesRegex(errors.Error, r"No row .* \(statements that wrote: 2, rows: 2\)"):
             self.db.cursor().executemany("update batched set n = n + %s::bigint", rows)
         self.assertEqual(self.one("select n from batched"), (3,))

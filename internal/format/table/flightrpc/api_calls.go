@@ -129,6 +129,9 @@ type Selection struct {
 	// At reads a table as it was when its buckets ended at these offsets. A bucket without one counts as empty. In a ticket it goes
 	// with Snapshot, and has only the ticket's bucket.
 	At []protocol.BucketOffset `json:"at,omitempty"`
+	// AtCommit is the table's [protocol.BucketState.LastCommit] at those offsets. With it, a read whose rows at At are gone or cost too
+	// much gets newer ones instead of an error. No ticket has it. It needs metadata level 12.
+	AtCommit *uint64 `json:"at_commit,omitempty"`
 }
 
 // HasRange reports whether a start or an end is set.
@@ -272,4 +275,6 @@ type Writer struct {
 type Planned struct {
 	Offset     int64  `json:"offset"`
 	LastCommit uint64 `json:"last_commit"`
+	// IsPreferred keeps all later changes out of the rows, unless they are too many or cannot be undone. It needs metadata level 12.
+	IsPreferred bool `json:"preferred,omitempty"`
 }

@@ -38,7 +38,7 @@ func (s *Scan) NextRange() (Scan, error) {
 		t.Offset = new(int64(fields[2]))
 		t.To = new(int64(fields[2] + fields[3]))
 	} else if t.Planned != nil {
-		t.Planned = &Planned{Offset: int64(fields[2]), LastCommit: t.Planned.LastCommit}
+		t.Planned = &Planned{Offset: int64(fields[2]), LastCommit: t.Planned.LastCommit, IsPreferred: t.Planned.IsPreferred}
 	}
 	return t, nil
 }

@@ -24,6 +24,9 @@ func (sc *scanner) sendCurrentRows(ctx context.Context) error {
 	if offset, isEarlier := sc.earlierOffset(); isEarlier && offset != source.state.HighWatermark {
 		known = false
 	}
+	if planned := sc.ticket.Planned; planned != nil && planned.IsPreferred && planned.Offset != source.state.HighWatermark {
+		known = false
+	}
 	if known && !sc.ticket.Deleted && (rows == 0 || onlyCounts) {
 		sc.sender.count(rows)
 		sc.next = source.state.HighWatermark
@@ -50,7 +53,7 @@ func (sc *scanner) sendRowsOf(ctx context.Context, open *tablethost.Bucket) erro
 	}
 	sc.next = scan.Offset
 	sc.sender.highWatermark = open.Log.HighWatermark()
-	if offset, isEarlier := sc.earlierOffset(); isEarlier && offset < scan.Offset {
+	if offset := sc.offsetToRead(ctx, scan.Offset); offset < scan.Offset {
 		sc.next = offset
 		defer sc.endUndo()
 		if sc.ticket.KeyOrder != "" { // the replaced rows have any keys, so they must not use up the limit
@@ -69,9 +72,9 @@ func (sc *scanner) sendRowsOf(ctx context.Context, open *tablethost.Bucket) erro
 			sc.sender.counted.KeyRanges += int64(len(ranges))
 		}
 		scan.Restrict(ranges)
-	} else if sc.ticket.Count && sc.sender.rowsLeft > 0 && sc.undo == nil {
+	} else if changed, isKnown := sc.changedRows(); isKnown && sc.ticket.Count && sc.sender.rowsLeft > 0 {
 		rows, err := scan.Count(ctx)
-		sc.sender.count(rows)
+		sc.sender.count(max(rows-changed, 0))
 		return err
 	}
 	if sc.ticket.KeyOrder == flightrpc.Descending {

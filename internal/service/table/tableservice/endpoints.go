@@ -48,7 +48,7 @@ func (s *Plans) Endpoints(p *Plan) []Endpoint {
 			size += len(ticket) + len(placement.PartitionKey) + endpointOverhead
 		}
 	}
-	grouped := size > maxEndpointBytes && p.Table.ID != 0 && (p.at == nil || !p.snapshot)
+	grouped := size > maxEndpointBytes && p.Table.ID != 0 && (p.at == nil || !p.snapshot || p.selection.AtCommit != nil)
 	if grouped {
 		endpoints = groupEndpoints(endpoints)
 	} else {

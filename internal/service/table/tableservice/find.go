@@ -26,6 +26,9 @@ type FindTables struct {
 	SmallRows int64 `json:"small_rows,omitempty"`
 	// MaxBuckets is [flightrpc.DescribeTable.MaxBuckets]. A table that is not described whole has no version.
 	MaxBuckets int `json:"max_buckets,omitempty"`
+
+	// onlyCompares is set if no read follows, so that no [Moment] is needed.
+	onlyCompares bool
 }
 
 // FoundTables has only tables that the caller may describe, and no captured table whose source was dropped.
@@ -90,7 +93,11 @@ func (s *Plans) describeForQuery(ctx context.Context, names []string, body FindT
 			Table: t, OmittedBuckets: omitted, SQLColumns: s.feeds.SQLColumns(name), ReadWarnings: s.feeds.ReadWarnings(ctx, name),
 		}
 	}
-	captured, err := s.CaptureOffsets(ctx, flightrpc.OnTables{Names: names})
+	offsetsOf := s.QueryOffsets
+	if body.onlyCompares {
+		offsetsOf = s.CaptureOffsets
+	}
+	captured, err := offsetsOf(ctx, flightrpc.OnTables{Names: names})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -101,7 +108,14 @@ func (s *Plans) describeForQuery(ctx context.Context, names []string, body FindT
 			if t.OmittedBuckets > 0 {
 				continue
 			}
-			described[i].version = s.versionOf(ctx, t.Table, captured.Tables[t.Name])
+			at := captured.Tables[t.Name]
+			if moment, has := captured.Moment.Tables[t.Name]; has {
+				if len(moment.At) != len(t.Buckets) { // it has got or lost a partition meanwhile
+					continue
+				}
+				at = moment.At
+			}
+			described[i].version = s.versionOf(ctx, t.Table, at)
 			if described[i].version.isSmall(body.SmallRows) {
 				described[i].Small = described[i].version
 			}

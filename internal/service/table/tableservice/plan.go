@@ -109,6 +109,7 @@ func (s *Plans) plan(ctx context.Context, name string, selection flightrpc.Selec
 		Snapshot: keyed && !selection.Changes, MaxBytes: -1, Forward: true, Merge: true,
 	}
 	ticket.At = nil
+	ticket.AtCommit = nil
 	_, schema, err := checkScan(ticket, arrowcast.Positional(table.Schema()), keyed)
 	if err != nil {
 		return nil, err
@@ -116,6 +117,9 @@ func (s *Plans) plan(ctx context.Context, name string, selection flightrpc.Selec
 	p := &Plan{Table: table, Schema: schema, Rows: -1, snapshot: ticket.Snapshot, selection: selection, filter: compiled}
 	p.loads = s.access.loadStateOf(before, meta.TableID(table.ID))
 	p.buckets, p.counters = routing.NewPruner(table, compiled.predicateOrNil()).Prune(table.Buckets)
+	if selection.AtCommit != nil {
+		selection.At = s.fitOffsets(ctx, table, selection)
+	}
 	if len(selection.At) > 0 {
 		if p.at, err = s.offsetsByBucket(table, selection); err != nil {
 			return nil, err
@@ -130,7 +134,7 @@ func (s *Plans) plan(ctx context.Context, name string, selection flightrpc.Selec
 	for _, placement := range p.buckets {
 		ticket.Bucket = placement.Bucket
 		if p.at != nil {
-			endAt(&ticket, p.at[bucketID(ticket.Bucket)])
+			endAt(&ticket, p.at[bucketID(ticket.Bucket)], selection.AtCommit)
 		}
 		p.Tickets = append(p.Tickets, ticket)
 	}

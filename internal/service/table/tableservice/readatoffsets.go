@@ -22,6 +22,8 @@ type CaptureOffsets struct {
 	OutOfStep []string `json:"out_of_step,omitempty"`
 	// Problems explains those.
 	Problems map[string]Problem `json:"-"`
+	// Moment is set by [Plans.QueryOffsets].
+	Moment Moment `json:"moment,omitzero"`
 }
 
 // CaptureOffsetsFunc returns the offsets of some tables, and checks no rights. isForwarded forbids it to ask another node.
@@ -118,13 +120,16 @@ func (s *Plans) offsetsByBucket(table *protocol.Table, selection flightrpc.Selec
 	return offsets, nil
 }
 
-// endAt makes the ticket of a bucket read its state at an offset.
-func endAt(t *flightrpc.Scan, at protocol.BucketOffset) {
+// endAt makes the ticket of a bucket read its state at an offset. atCommit is [flightrpc.Selection.AtCommit].
+func endAt(t *flightrpc.Scan, at protocol.BucketOffset, atCommit *uint64) {
 	t.At = nil
-	if t.Snapshot {
-		t.At = []protocol.BucketOffset{at}
-	} else {
+	switch {
+	case !t.Snapshot:
 		t.To = &at.Offset
+	case atCommit != nil:
+		t.Planned = &flightrpc.Planned{Offset: at.Offset, LastCommit: *atCommit, IsPreferred: true}
+	default:
+		t.At = []protocol.BucketOffset{at}
 	}
 }
 
@@ -138,6 +143,9 @@ func (p *Plan) keepBucketsAt() {
 
 // checkReached fails if a pinned log ends before its offset.
 func (p *Plan) checkReached() error {
+	if p.selection.AtCommit != nil { // a partition may have been dropped
+		return nil
+	}
 	for _, t := range p.Tickets {
 		if offset := p.at[bucketID(t.Bucket)].Offset; *t.To < offset {
 			return Errorf(OutOfRange, "bucket %s ends at offset %d, before %d", t.Bucket, *t.To, offset)

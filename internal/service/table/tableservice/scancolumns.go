@@ -118,6 +118,8 @@ func checkScan(t flightrpc.Scan, version arrowcast.Version, keyed bool) (arrowca
 		err = invalid("in a ticket, at has one offset, of the ticket's bucket")
 	case len(t.At) > 0 && (!t.Snapshot || t.Op != flightrpc.OpScan || t.Deleted):
 		err = invalid("in a ticket, at is for a scan with snapshot; a log ends at to")
+	case t.AtCommit != nil:
+		err = invalid("at_commit is for GetFlightInfo and count_rows, and not for a ticket")
 	case t.Changes:
 		return selected, withChangeColumn(selected.Schema), nil
 	}

@@ -2,6 +2,7 @@ package tableservice
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -24,6 +25,8 @@ const (
 	// keyOverhead is about what a key takes in a map, beside its bytes.
 	keyOverhead = 40
 	appliedPoll = 2 * time.Millisecond
+	// fewChanges are undone without a look at the size of their keys.
+	fewChanges = 1 << 12
 )
 
 // undo turns the current rows of a bucket into those at an earlier offset. A key's first change since then tells whether it had a
@@ -32,6 +35,8 @@ type undo struct {
 	key     arrowcast.Version // the columns of the primary key
 	changed map[string]struct{}
 	bytes   int64 // counted in Scans.undoBytes
+	// replaced counts the changed keys that had a row, and added is by how much the number of rows has grown since.
+	replaced, added int64
 }
 
 // earlierOffset returns the offset whose rows a ticket must get, unless the newest will do. Call it after the scan has begun.
@@ -44,6 +49,47 @@ func (sc *scanner) earlierOffset() (offset int64, isEarlier bool) {
 		return 0, false
 	}
 	return planned.Offset, true
+}
+
+// offsetToRead is [scanner.earlierOffset] for a scan that has begun at an offset, and that may undo the changes since a preferred one.
+func (sc *scanner) offsetToRead(ctx context.Context, current int64) int64 {
+	if offset, isEarlier := sc.earlierOffset(); isEarlier {
+		return min(offset, current)
+	}
+	planned := sc.ticket.Planned
+	if planned != nil && planned.IsPreferred && planned.Offset < current && sc.canUndo(ctx, planned.Offset, current) {
+		return planned.Offset
+	}
+	return current
+}
+
+var errNoUndo = errors.New("the changes cannot be undone")
+
+// canUndo reports whether the changelog has all that is needed to undo the changes in [from, to), and their keys fit the memory easily.
+func (sc *scanner) canUndo(ctx context.Context, from, to int64) bool {
+	free := sc.scans.maxUndoBytes/2 - sc.scans.undoBytes.Load()
+	if from < sc.log.State().LogStart || (to-from)*keyOverhead > free {
+		return false
+	}
+	options := sc.table.Options
+	if to-from <= fewChanges && !options.VersionedDeletes {
+		return true
+	}
+	changes := sc.changesTicket(from, to, options.PrimaryKey)
+	var key []byte
+	err := sc.scans.Scan(ctx, changes, decodingOutput(changes, func(rows arrow.RecordBatch, _ protocol.Batch) error {
+		keys := rowcodec.NewKeys(rows, options.PrimaryKey)
+		kinds := rows.Column(int(rows.NumCols()) - 1)
+		for row := range int(rows.NumRows()) {
+			key = keys.Append(key[:0], row)
+			free -= int64(len(key)) + keyOverhead
+			if free < 0 || (options.VersionedDeletes && kinds.ValueStr(row) == arrowbatch.ChangeName(arrowbatch.Delete)) {
+				return errNoUndo
+			}
+		}
+		return nil
+	}))
+	return err == nil
 }
 
 // scanFrom starts a scan of current rows that has all changes below the ticket's offset, if it has one.
@@ -72,9 +118,6 @@ func (sc *scanner) scanFrom(ctx context.Context, open *tablethost.Bucket) (*kvta
 
 // undoChanges sends the rows that the changes in [from, to) have replaced, and sets sc.undo. Call endUndo afterwards, in any case.
 func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
-	if sc.table.Options.VersionedDeletes && len(sc.ticket.At) > 0 { // their changes do not have the deleted row
-		return invalid("table %q has versioned deletes, so its earlier rows cannot be read", sc.table.Name)
-	}
 	version, err := sc.scans.access.version(ctx, sc.table, &sc.columns.selected.ID)
 	if err != nil {
 		return err
@@ -90,10 +133,7 @@ func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
 			columns = append(columns, name)
 		}
 	}
-	changes := flightrpc.Scan{
-		Op: flightrpc.OpScan, Bucket: sc.ticket.Bucket, SchemaID: &version.ID, Pinned: true, Merge: true, MaxBytes: -1, SkipRetractions: true,
-		Offset: &from, To: &to, Columns: columns, Changes: true,
-	}
+	changes := sc.changesTicket(from, to, columns)
 	err = sc.findClientDeletes(ctx, changes)
 	if err == nil {
 		err = sc.scans.Scan(ctx, changes, decodingOutput(changes, func(rows arrow.RecordBatch, _ protocol.Batch) error {
@@ -104,6 +144,13 @@ func (sc *scanner) undoChanges(ctx context.Context, from, to int64) error {
 		return Errorf(OutOfRange, "the changelog of table %q no longer reaches back to offset %d. %s", sc.table.Name, from, newestRowsAdvice)
 	}
 	return err
+}
+
+func (sc *scanner) changesTicket(from, to int64, columns []string) flightrpc.Scan {
+	return flightrpc.Scan{
+		Op: flightrpc.OpScan, Bucket: sc.ticket.Bucket, SchemaID: new(sc.columns.selected.ID), Pinned: true, Merge: true, MaxBytes: -1,
+		SkipRetractions: true, Offset: &from, To: &to, Columns: columns, Changes: true,
+	}
 }
 
 // findClientDeletes marks the keys whose last change by a client below the ticket's DeletesTo is a delete, so that no row is sent for them.
@@ -153,6 +200,12 @@ func (sc *scanner) sendReplaced(ctx context.Context, changes arrow.RecordBatch) 
 	var key []byte
 	var bytes int64
 	for row := range int(changes.NumRows()) {
+		switch kinds.ValueStr(row) {
+		case arrowbatch.ChangeName(arrowbatch.Insert):
+			sc.undo.added++
+		case arrowbatch.ChangeName(arrowbatch.Delete):
+			sc.undo.added--
+		}
 		key = keys.Append(key[:0], row)
 		if _, isKnown := sc.undo.changed[string(key)]; isKnown {
 			continue
@@ -172,6 +225,7 @@ func (sc *scanner) sendReplaced(ctx context.Context, changes arrow.RecordBatch) 
 	if err := sc.reserveUndo(bytes); err != nil {
 		return err
 	}
+	sc.undo.replaced += int64(len(replaced))
 	if sc.columns.filter == nil {
 		replaced = replaced[:min(int64(len(replaced)), sc.sender.rowsLeft)]
 	}
@@ -185,6 +239,17 @@ func (sc *scanner) sendReplaced(ctx context.Context, changes arrow.RecordBatch) 
 	selected := sc.columns.selected.Schema
 	rows = array.NewRecordBatch(selected, rows.Columns()[:selected.NumFields()], rows.NumRows())
 	return sc.sender.sendMatching(ctx, rows, sc.asInserts(rows))
+}
+
+// changedRows returns how many of the current rows have a changed key, if the changes tell that.
+func (sc *scanner) changedRows() (rows int64, isKnown bool) {
+	switch {
+	case sc.undo == nil:
+		return 0, true
+	case sc.table.Options.VersionedDeletes, len(sc.ticket.At) > 0 && sc.ticket.At[0].DeletesTo > 0:
+		return 0, false
+	}
+	return sc.undo.replaced + sc.undo.added, true
 }
 
 func (sc *scanner) endUndo() {

@@ -11,7 +11,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -32,8 +31,6 @@ type TableVersion struct {
 	// At has the offsets at which a read returns those rows.
 	At []protocol.BucketOffset `json:"at"`
 
-	// contents is like Version, but stays the same when a bucket is opened, moved or repaired.
-	contents  string
 	mostRows  int64
 	needsLake bool // some rows have left the log
 	// isApplying means that a read without At may still return older rows.
@@ -99,38 +96,8 @@ func (s *Plans) versionOf(ctx context.Context, t *protocol.Table, at []protocol.
 	for _, each := range v.At {
 		identity = fmt.Appendln(identity, bucketID(each.Bucket), each.Offset, each.DeletesTo)
 	}
-	v.contents = string(identity)
 	v.Version = fmt.Sprintf("%x", sha256.Sum256(append(identity, epochs...)))
 	return v
-}
-
-// Version identifies the columns and rows of the table that SQL reads under a full name, or the query of a plain view. It never recurs.
-// It returns "" for a topic, a table of many buckets, and whenever the version cannot be known or the caller may not read the table.
-func (s *Plans) Version(ctx context.Context, name string) string {
-	if !s.access.catchUp(ctx) {
-		return ""
-	}
-	if view := s.catalog.PlainViews()[name]; view != nil && s.access.May(ctx, auth.Describe, name) {
-		return fmt.Sprint(view.Hash, view.Version)
-	}
-	if tablecatalog.IsTopic(name) || s.access.awaitLoadsToRead(ctx, name) != nil {
-		return ""
-	}
-	t, omitted, err := s.listing.describeNewest(name, maxVersionBuckets)
-	if err != nil || omitted > 0 {
-		return ""
-	}
-	captured, err := s.CaptureOffsets(warning.Ignore(ctx), flightrpc.OnTables{Names: []string{name}})
-	if err != nil {
-		return ""
-	}
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
-	defer cancel()
-	v := s.versionOf(ctx, t, captured.Tables[t.Name])
-	if v == nil || v.isApplying {
-		return ""
-	}
-	return v.contents
 }
 
 func hasAllBuckets(described *protocol.Table, t *meta.Table) bool {
@@ -177,7 +144,7 @@ func (s *Plans) IsSmall(ctx context.Context, t *protocol.Table, maxRows int64) b
 
 // fingerprint returns [FoundTables.Fingerprint].
 func (s *Plans) fingerprint(found FoundTables) string {
-	if len(found.Described) == 0 || len(found.Captured.OutOfStep) > 0 {
+	if len(found.Described) == 0 || len(found.Captured.OutOfStep)+len(found.Captured.Moment.Missed) > 0 {
 		return ""
 	}
 	var parts []any
@@ -196,7 +163,7 @@ func (s *Plans) fingerprint(found FoundTables) string {
 // AreUnchanged reports whether [Plans.FindTables] still gives the caller a fingerprint for some names. If so, it has authorized
 // the read of their tables.
 func (s *Plans) AreUnchanged(ctx context.Context, names []string, fingerprint string) bool {
-	found, err := s.FindTables(warning.Ignore(ctx), FindTables{Names: names, SmallRows: 1, MaxBuckets: maxVersionBuckets})
+	found, err := s.FindTables(warning.Ignore(ctx), FindTables{Names: names, SmallRows: 1, MaxBuckets: maxVersionBuckets, onlyCompares: true})
 	if err != nil || fingerprint == "" || found.Fingerprint != fingerprint {
 		return false
 	}

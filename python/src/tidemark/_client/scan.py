@@ -64,6 +64,11 @@ def table_source(connection: Connection, table: Description, selection: Document
     return replace(source, has_emulated_types=table.has_emulated_types)
 
 
+def at_offsets(source: Source, offsets: Document) -> Source:
+    """Takes the fields at and at_commit of a read. Without any offset, the table had no rows."""
+    return replace(source, selection=offsets) if offsets["at"] else replace(source, where="false")
+
+
 def names_of(columns: Sequence[str]) -> list[str]:
     """Takes a string as one name, not as its letters."""
     return [columns] if isinstance(columns, str) else list(columns)
@@ -117,7 +122,7 @@ class Scan:
     def count_rows(self) -> int:
         """Counts on the server, unless the filter needs the client."""
         source = self._source
-        if source.selection.keys() <= {"at"} and self._limit is None and (self._pushdown is None or self._pushdown.complete):
+        if source.selection.keys() <= {"at", "at_commit"} and self._limit is None and (self._pushdown is None or self._pushdown.complete):
             try:
                 counted = source.connection.action(
                     "count_rows", quiet=source.quiet, name=source.name, filter=self.where, **source.selection

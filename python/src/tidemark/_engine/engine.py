@@ -135,6 +135,7 @@ class Engine:
         """
         self.catalog = catalog
         self.reads_postgres = False  # the statements come from a client of PostgreSQL
+        self.snapshot: Mapping[str, Document] = {}  # the offsets at which its transaction reads tables, by their full names
         self._store = store
         self._can_warn = can_warn
         self._lakes = lakes
@@ -210,7 +211,7 @@ class Engine:
         if found.is_plain_insert:
             return None
         self.check_write(target, frames)
-        return Change(found, (table, source), cursor, types_parameters, rounds)
+        return Change(found, (table, source), cursor, types_parameters, rounds, self.snapshot.get(table.name))
 
     def describe_target(self, statement: Statement, target: Target) -> Description | None:
         """Returns the table that a statement writes to, or None if the server has none of that name."""
@@ -488,7 +489,7 @@ class Engine:
         found = self._find_reads(statement, tables, frames, opener)
         cursor = self.cursor()
         planner = ScanPlanner(cursor, found, self._lakes, report_cut, has_rows)
-        planned = planner.plan(tables, self.select_copy, reads_newest=self._has_setting(_NEWEST_ROWS))
+        planned = planner.plan(tables, self.select_copy, reads_newest=self._has_setting(_NEWEST_ROWS), snapshot=self.snapshot)
         self._attach(cursor, found, tables, planned, opener)
         self._warn_of_views(cursor, found.views)
         for name, frame in found.frames.items():

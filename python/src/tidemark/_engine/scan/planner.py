@@ -1,6 +1,6 @@
 """Chooses how DuckDB reads each table of a statement. This is the second of the three steps that prepare a cursor."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -9,7 +9,7 @@ import pyarrow as pa
 
 from tidemark._client.connection import Description, Document
 from tidemark._client.quoting import quote_name
-from tidemark._client.scan import Source
+from tidemark._client.scan import Source, at_offsets
 from tidemark._client.warnings import warn
 from tidemark._engine.attachments import TableView, variable_of
 from tidemark._engine.checks.collations import CollationCheck
@@ -42,33 +42,40 @@ class ScanPlanner:
         self._lakes = lakes
         self._report_cut = report_cut
         self._has_rows = has_rows
-        self._offsets: Document = {}  # by full name, for the tables that must be read at some
+        self._offsets: dict[str, Document] = {}  # by full name, as `at_offsets` takes them
         self._lake_plans: list[LakePlan] = []
 
-    def plan(self, tables: Tables, select_copy: SelectCopy, reads_newest: bool) -> list[TableView]:
-        """Gives the cursor a query for each table. reads_newest does without whole transactions, and so without copies."""
+    def plan(self, tables: Tables, select_copy: SelectCopy, reads_newest: bool, snapshot: Mapping[str, Document]) -> list[TableView]:
+        """Gives the cursor a query for each table, all at one moment.
+
+        reads_newest does without that and whole transactions, and so without copies. snapshot has the offsets of an earlier moment.
+        """
         found = self._found
         are_one_call = found.opened.keys() <= tables.opened.keys()  # so their offsets belong together
         captured: Document = {}
         if self._has_rows and not reads_newest:
-            captured = tables.captured if are_one_call else _capture_offsets([source for _, source in found.opened.values()])
-        self._offsets = captured.get("tables", {})
+            may_read = [source for name, (_, source) in found.opened.items() if found.computes_names or name in found.mentioned]
+            captured = tables.captured if are_one_call else _capture_offsets(may_read)
+        whole = {name: {"at": at} for name, at in captured.get("tables", {}).items() if at}
+        self._offsets = whole | captured.get("moment", {}).get("tables", {}) | dict(snapshot)
         read = {name: table for name, (table, _) in found.opened.items() if name in found.mentioned and reads(found.statements, table)}
-        self._warn(list(read.values()), captured)
+        self._warn(list(read.values()), captured, snapshot)
         ordered = ordered_names(found.statements) if read else {}
         small = tables.small if are_one_call and not reads_newest else {}
         views = []
         for name, (table, source) in found.opened.items():
             order = TextOrder(ordered if name in read else {}, table.schema)
-            copy = select_copy(self._cursor, source, small.get(name))
+            copy = None if table.name in snapshot else select_copy(self._cursor, source, small.get(name))
             views.append(self._plan_table(table, source, copy, order, is_mentioned=name in found.mentioned))
         self._lakes.hold(self._cursor, self._lake_plans)
         return views
 
-    def _warn(self, read: list[Description], captured: Document) -> None:
+    def _warn(self, read: list[Description], captured: Document, snapshot: Mapping[str, Document]) -> None:
         messages = [message for table in read for message in server_warnings(self._found.statements, table)]
         if any(table.name in captured.get("out_of_step", ()) for table in read):
             messages += captured.get("result_warnings", ())
+        missed = captured.get("moment", {}).get("missed", {})
+        messages += [missed[table.name] for table in read if table.name in missed and table.name not in snapshot]
         for message in dict.fromkeys(messages):
             warn(message)
 
@@ -87,17 +94,19 @@ class ScanPlanner:
         """Returns a query for the rows of a table that has no copy."""
         cursor, found, prefix = self._cursor, self._found, variable_of(source.name)
         source = replace(source, inspectors=(order.check, partial(self.collations.check_scanned, table.name)))
-        at = self._offsets.get(table.name)
-        if at:
-            source = replace(source, selection={"at": at})
+        offsets = self._offsets.get(table.name)
+        if offsets:
+            source = at_offsets(source, offsets)
+        at = offsets["at"] if offsets else None
         if is_mentioned and found.only_counts and table.options.get("lake"):
             return select_counted(cursor, prefix, source, self._report_cut)
         plan = None
-        if is_mentioned and not found.only_counts:
+        if is_mentioned and not found.only_counts and at != []:
             restricted = {} if found.repeats(table) else found.statements[0].restrictions()
             plan = self._lakes.plan(cursor, table, restricted, at)
         if plan is None:
-            is_repeated = found.repeats(table) and not at  # at given offsets, every scan gets the same rows
+            is_exact = offsets is not None and "at_commit" not in offsets  # then every scan gets the same rows
+            is_repeated = found.repeats(table) and not is_exact
             return select_rows(cursor, prefix, source, self._report_cut, is_repeated=is_repeated, may_join=found.may_join and is_mentioned)
         select = select_plan(cursor, prefix, source, plan, self._report_cut)
         self._lake_plans.append(plan)
@@ -111,6 +120,6 @@ def _without(select: str, columns: list[str]) -> str:
 
 
 def _capture_offsets(sources: list[Source]) -> Document:
-    """Asks for the offsets at which captured tables have the same, whole transactions, and views whole rounds."""
+    """Asks for the offsets at which captured tables have the same, whole transactions, views whole rounds, and all others one moment."""
     names = [source.name for source in sources if not source.name.startswith("kafka.")]
     return sources[0].connection.action("capture_offsets", quiet=True, names=names) if names else {}

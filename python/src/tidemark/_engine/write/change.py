@@ -8,7 +8,7 @@ import pyarrow as pa
 
 from tidemark._client.connection import Description, Document
 from tidemark._client.quoting import quote_name
-from tidemark._client.scan import POSITION, Source
+from tidemark._client.scan import POSITION, Source, at_offsets
 from tidemark._client.table import Table
 from tidemark._engine.errors import NotSupportedError, ParseError
 from tidemark._engine.result import Rows, rows_of
@@ -61,11 +61,16 @@ class Change:
         cursor: duckdb.DuckDBPyConnection,
         types_parameters: bool,
         rounds: bool,
+        snapshot: Document | None,
     ) -> None:
+        """snapshot has the offsets at which its transaction reads the table, if there are any."""
         self._table, self._source = opened
         self._rounds = rounds
+        self._has_snapshot = snapshot is not None
         # The offsets from which the table's rows must be unchanged.
-        self._read_at: list[Document] = self._source.connection.action("begin_change", name=self._source.name).get("read_at", [])
+        self._read_at: list[Document] = (
+            snapshot["at"] if snapshot else self._source.connection.action("begin_change", name=self._source.name).get("read_at", [])
+        )
         schema = readable_schema(self._table.schema)
         types = (str(kind) for kind in cursor.from_arrow(schema.empty_table()).types)
         names = {name: kind.replace("FLOAT", "REAL", kind.startswith("FLOAT")) for name, kind in zip(schema.names, types, strict=True)}
@@ -110,7 +115,7 @@ class Change:
         self, cursor: duckdb.DuckDBPyConnection, text: str, parameters: Any, report_cut: Callable[[str], None]
     ) -> duckdb.DuckDBPyRelation | None:
         """Takes the query of `compute` as it is about to run. Returns None unless it can read only the keys that its source has."""
-        if not (self._key_types and self._query.has_join):
+        if self._has_snapshot or not (self._key_types and self._query.has_join):  # a lookup finds only the newest rows
             return None
         return KeyLookup(cursor, self._source, self._key_types, report_cut).run(Statement(text), parameters, ROWS)
 
@@ -119,8 +124,9 @@ class Change:
         source = self._source
         if not source.keyed:
             schema = pa.schema([*source.schema, *(pa.field(name, pa.int64()) for name in POSITION)])
-            at = {"at": self._read_at} if self._read_at else {}
-            source = replace(source, schema=schema, selection=at, where=None if at else "false")
+            source = replace(source, schema=schema)
+        if self._has_snapshot or not source.keyed:
+            source = at_offsets(source, {"at": self._read_at})
         return Table(source, self._table.options)
 
     def _with_positions(self) -> str:

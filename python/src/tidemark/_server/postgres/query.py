@@ -50,6 +50,7 @@ class PostgresQuery(Query):
 
     def __init__(self, engine: Engine, text: str, session: dict[str, Any], known: KnownTables) -> None:
         engine.reads_postgres = True
+        engine.snapshot = session.get("snapshot", {})
         self._cursor = engine.cursor()
         engine.set_settings(_settings(session, self._cursor))
         engine.configure(self._cursor)

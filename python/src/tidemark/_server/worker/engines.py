@@ -66,6 +66,7 @@ class WorkerEngine(Engine):
         self.kept.end_statement()
         self.set_settings([])
         self.reads_postgres = False
+        self.snapshot = {}
         while self._cursors:
             self._cursors.pop().close()
         if self.has_catalog:

@@ -1,0 +1,336 @@
+package tableservice
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// A query reads its tables at offsets that their buckets had at one moment. docs/developing/protocol.md says why they fit together.
+
+const (
+	// maxMomentBuckets keeps the offsets of a table within the size of a request.
+	maxMomentBuckets = 1 << 15
+	// endsTimeout bounds each round of calls, since a bucket that does not answer must fail only the reads that need it.
+	endsTimeout = 2 * time.Second
+	// loadGapWait is how long a query looks for a moment at which no load appends to any of its tables.
+	loadGapWait = 5 * time.Second
+)
+
+// TableAt has the fields of a [flightrpc.Selection] that read a table at a moment. If At is empty, the table had no rows.
+type TableAt struct {
+	At       []protocol.BucketOffset `json:"at"`
+	AtCommit *uint64                 `json:"at_commit,omitempty"`
+}
+
+// Apply returns a selection of those rows.
+func (t TableAt) Apply(selection flightrpc.Selection) flightrpc.Selection {
+	selection.At = t.At
+	selection.AtCommit = t.AtCommit
+	if len(t.At) == 0 {
+		selection.Filter = "false"
+	}
+	return selection
+}
+
+// Moment has the tables of a query at one time, by their full names.
+type Moment struct {
+	Tables map[string]TableAt `json:"tables,omitempty"`
+	// Missed has a warning for each table whose offsets at that time are unknown.
+	Missed map[string]string `json:"missed,omitempty"`
+}
+
+// QueryOffsets is [Plans.CaptureOffsets] with a [Moment] for the other tables.
+func (s *Plans) QueryOffsets(ctx context.Context, body flightrpc.OnTables) (CaptureOffsets, error) {
+	offsets, err := s.CaptureOffsets(ctx, body)
+	if err != nil || body.Forwarded {
+		return offsets, err
+	}
+	var others []string
+	for _, name := range body.Names {
+		if full := protocol.FullName(name); offsets.Tables[full] == nil {
+			others = append(others, full)
+		}
+	}
+	offsets.Moment = s.momentOf(ctx, others)
+	return offsets, nil
+}
+
+// AtOneMoment makes a selection read all buckets of its table at one moment. It needs the right to describe the table.
+func (s *Plans) AtOneMoment(ctx context.Context, name string, selection flightrpc.Selection) flightrpc.Selection {
+	name = protocol.FullName(name)
+	if t, exists := s.meta.View().Table(name); !exists || countBuckets(t, 1) < 2 {
+		return selection
+	}
+	if selection.Filter != "" {
+		if p, err := s.Plan(ctx, name, selection); err != nil || len(p.Tickets) < 2 { // the read reports the error
+			return selection
+		}
+	}
+	moment := s.momentOf(ctx, []string{name})
+	if at, has := moment.Tables[name]; has {
+		return at.Apply(selection)
+	}
+	if text, isMissed := moment.Missed[name]; isMissed {
+		warning.Add(ctx, "%s", text)
+	}
+	return selection
+}
+
+// countBuckets stops counting above a limit.
+func countBuckets(t *meta.Table, limit int) (count int) {
+	for range t.Partitions() {
+		count += int(t.Buckets)
+		if count > limit {
+			break
+		}
+	}
+	return count
+}
+
+// momentOf takes full names, and checks no rights. It leaves out topics, and returns nothing for a single bucket, which needs no offset.
+func (s *Plans) momentOf(ctx context.Context, names []string) (m Moment) {
+	view := s.meta.View()
+	if view.Level() < meta.LevelRelease0120 { // a node of release 0.11.0 refuses at_commit
+		return m
+	}
+	var tables, fitting []string
+	buckets := 0
+	for _, name := range names {
+		t, exists := view.Table(name)
+		if !exists {
+			continue
+		}
+		tables = append(tables, name)
+		count := countBuckets(t, maxMomentBuckets)
+		buckets += count
+		if count <= maxMomentBuckets {
+			fitting = append(fitting, name)
+		}
+	}
+	if len(tables) < 2 && buckets < 2 {
+		return m
+	}
+	c := s.cutBetweenLoads(ctx, fitting, false)
+	m = Moment{Tables: map[string]TableAt{}, Missed: map[string]string{}}
+	for _, name := range tables {
+		if ends, has := c.tables[name]; has {
+			m.Tables[name] = TableAt{At: ends.offsets(), AtCommit: &ends.loads.lastCommit}
+		} else {
+			m.Missed[name] = missedMoment(name)
+		}
+	}
+	return m
+}
+
+func missedMoment(name string) string {
+	return "the buckets of table " + name + " were not read at one moment with each other and with other tables: " +
+		"they are too many, one has not answered, or large statements kept writing to the table"
+}
+
+// bucketEnd is an offset below which a bucket has all acknowledged rows.
+type bucketEnd struct {
+	id     meta.BucketID
+	offset int64
+}
+
+// tableEnds has the end of each bucket of a table.
+type tableEnds struct {
+	id    meta.TableID
+	ends  []bucketEnd
+	loads loadState
+	// isWhole is set if those lie between two loads.
+	isWhole bool
+}
+
+func (t tableEnds) offsets() []protocol.BucketOffset {
+	offsets := make([]protocol.BucketOffset, len(t.ends))
+	for i, end := range t.ends {
+		offsets[i] = protocol.BucketOffset{Bucket: WireBucket(end.id), Offset: end.offset}
+	}
+	return offsets
+}
+
+// cut has the ends of some tables, by their names.
+type cut struct {
+	tables map[string]tableEnds
+	// before and after are the metadata from either side of the moment. ms is its time since 1970, or 0 if that was not needed.
+	before, after *meta.State
+	ms            int64
+}
+
+// cutBetweenLoads returns the ends at one moment during the call. It leaves out the tables for which it cannot tell them.
+func (s *Plans) cutBetweenLoads(ctx context.Context, names []string, needsTime bool) cut {
+	deadline := time.Now().Add(loadGapWait)
+	for tries := 1; ; tries++ {
+		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+			return s.access.CheckNoInterruptedLoad(ctx, name) != nil || s.access.awaitLoadsToRead(ctx, name) != nil
+		})
+		c := s.tryCut(ctx, names, needsTime)
+		names = slices.Collect(maps.Keys(c.tables))
+		maps.DeleteFunc(c.tables, func(_ string, t tableEnds) bool { return !t.isWhole })
+		if len(c.tables) == len(names) || tries == maxPinTries || time.Now().After(deadline) {
+			return c
+		}
+	}
+}
+
+// tryCut needs no clock if two rounds find the same ends, since all buckets had them between those rounds.
+func (s *Plans) tryCut(ctx context.Context, names []string, needsTime bool) cut {
+	first := s.readEnds(ctx, names)
+	if !needsTime {
+		second := s.readEndsAgain(ctx, first)
+		if maps.EqualFunc(first.tables, second.tables, func(a, b tableEnds) bool { return slices.Equal(a.ends, b.ends) }) {
+			return second
+		}
+		first = second
+	}
+	// Commit times have whole milliseconds. Whatever is acknowledged by now is older than the next one, and nothing that begins after it.
+	now := s.now()
+	next := now.Truncate(time.Millisecond).Add(time.Millisecond)
+	time.Sleep(next.Sub(now))
+	c := s.readEndsAgain(ctx, first)
+	c.ms = next.UnixMilli()
+	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
+	defer cancel()
+	for name, t := range c.tables {
+		if t.isWhole && s.moveBack(ctx, t.ends, first.tables[name].ends, c.ms) != nil {
+			delete(c.tables, name)
+		}
+	}
+	return c
+}
+
+// moveBack sets ends to those at a time. Whatever a leader's clock says, it stays at or above the earlier ends.
+func (s *Plans) moveBack(ctx context.Context, ends, earlier []bucketEnd, ms int64) error {
+	floors := make(map[meta.BucketID]int64, len(earlier))
+	for _, end := range earlier {
+		floors[end.id] = end.offset
+	}
+	var calls errgroup.Group
+	calls.SetLimit(concurrentPins)
+	for i, end := range ends {
+		if end.offset <= floors[end.id] {
+			continue
+		}
+		calls.Go(func() error {
+			offset, err := s.buckets.OffsetForTimestamp(ctx, WireBucket(end.id), ms)
+			if err != nil && KindOf(err) == Invalid { // the leader's clock has yet to reach that time
+				return nil
+			}
+			ends[i].offset = max(floors[end.id], min(offset, end.offset))
+			return err
+		})
+	}
+	return calls.Wait()
+}
+
+// readEndsAgain is [Plans.readEnds] for the tables of an earlier round. One is whole only if no load lies between both rounds.
+func (s *Plans) readEndsAgain(ctx context.Context, earlier cut) cut {
+	c := s.readEnds(ctx, slices.Collect(maps.Keys(earlier.tables)))
+	c.before = earlier.after
+	for name, t := range c.tables {
+		was := earlier.tables[name]
+		t.isWhole = t.isWhole && was.isWhole && t.id == was.id && t.loads == was.loads
+		c.tables[name] = t
+	}
+	return c
+}
+
+// readEnds returns ends that the buckets had at different times during the call.
+func (s *Plans) readEnds(ctx context.Context, names []string) cut {
+	isCurrent := s.access.catchUp(ctx)
+	c := cut{tables: map[string]tableEnds{}, after: s.meta.View()}
+	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
+	defer cancel()
+	var collecting sync.Mutex
+	var calls errgroup.Group
+	calls.SetLimit(concurrentPins)
+	for _, name := range names {
+		t, exists := c.after.Table(name)
+		if !exists {
+			continue
+		}
+		calls.Go(func() error {
+			ends, err := s.endsOf(ctx, c.after, t, isCurrent)
+			collecting.Lock()
+			defer collecting.Unlock()
+			if err == nil {
+				c.tables[name] = ends
+			}
+			return err
+		})
+	}
+	_ = calls.Wait() // such a table is left out
+	return c
+}
+
+// endsOf takes the ends of closed buckets from a view, if that may be trusted, and asks the leaders of the others.
+func (s *Plans) endsOf(ctx context.Context, view *meta.State, t *meta.Table, trustsView bool) (tableEnds, error) {
+	found := tableEnds{id: t.ID, loads: s.access.loadStateOf(view, t.ID)}
+	found.isWhole = !found.loads.isAppending
+	var open []protocol.Bucket
+	var positions []int
+	for p := range t.Partitions() {
+		for number := range t.Buckets {
+			id := meta.BucketID{Table: t.ID, Partition: p.ID, Bucket: number}
+			b, _ := view.Bucket(id)
+			stream, _ := view.Stream(b.Stream)
+			if stream.Opened || !trustsView {
+				open = append(open, WireBucket(id))
+				positions = append(positions, len(found.ends))
+			}
+			found.ends = append(found.ends, bucketEnd{id: id, offset: stream.End})
+		}
+	}
+	states, err := s.buckets.statesOfRemaining(ctx, open)
+	for i, state := range states {
+		if state != nil {
+			found.ends[positions[i]].offset = state.HighWatermark - state.Unapplied
+			found.isWhole = found.isWhole && found.loads.isWhole(state.LastCommit)
+		}
+	}
+	return found, err
+}
+
+// fitOffsets returns the offsets of a selection with AtCommit that can still be read. With none, the read gets the newest rows.
+func (s *Plans) fitOffsets(ctx context.Context, table *protocol.Table, selection flightrpc.Selection) []protocol.BucketOffset {
+	view := s.meta.View()
+	at := slices.DeleteFunc(slices.Clone(selection.At), func(each protocol.BucketOffset) bool {
+		_, exists := view.Bucket(bucketID(each.Bucket))
+		return !exists || each.Bucket.Table != table.ID
+	})
+	if len(table.Options.PrimaryKey) == 0 || tablecatalog.LastCommit(view, meta.TableID(table.ID)) == *selection.AtCommit {
+		return at
+	}
+	// A load has committed since. All buckets must undo it, or none.
+	if table.Options.VersionedDeletes {
+		return nil
+	}
+	buckets := make([]protocol.Bucket, len(at))
+	for i, each := range at {
+		buckets[i] = each.Bucket
+	}
+	states, err := s.buckets.States(ctx, buckets)
+	if err != nil {
+		return nil
+	}
+	var changes int64
+	for i, state := range states {
+		changes += state.HighWatermark - at[i].Offset
+		if state.LogStart > at[i].Offset || changes > fewChanges {
+			return nil
+		}
+	}
+	return at
+}
