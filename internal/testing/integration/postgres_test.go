@@ -140,7 +140,7 @@ func TestPostgres_ALaterMinorVersionIsNegotiatedDown(t *testing.T) {
 	}
 }
 
-func TestPostgres_LookupsReachTheBucketsOfOtherNodes(t *testing.T) {
+func TestPostgres_LookupsAndSnapshotsReachTheBucketsOfOtherNodes(t *testing.T) {
 	t.Parallel()
 	machines := nodetest.NewCluster(t, 3)
 	nodetest.ShareStore(machines)
@@ -159,6 +159,12 @@ func TestPostgres_LookupsReachTheBucketsOfOtherNodes(t *testing.T) {
 	for id := range rows {
 		require.Equal(t, fmt.Sprintf("[[n%d]]", id), queryText(f.ctx, f.db, "select name from t where id = $1", id))
 	}
+
+	f.expect("create table u (id int)", "[]", "begin isolation level repeatable read", "[]", "select count(*) from t", "[[30]]")
+	f.write(people, `[1,"later"] [30,"later"] [31,"later"] [32,"later"]`)
+	f.expect("select count(*) from t", "[[30]]", "select name from t where id = 1", "[[n1]]", "select count(*) from u", "[[0]]", "commit", "[]")
+	f.expect("begin isolation level serializable", "[]", "select count(*) from t", "[[33]]", "select count(*) from u", "0A000", "rollback", "[]")
+	f.expect("select count(*) from t where name = 'later'", "[[4]]")
 }
 
 func TestPostgres_SettingsFollowTransactionBlocks(t *testing.T) {
