@@ -218,7 +218,7 @@ class Emulated(unittest.TestCase):
     def test_views_follow_a_new_label(self) -> None:
         self.source.sql("create type size as enum ('s', 'l'); create schema g; create table g.t (id int primary key, size size); insert into g.t values (1, 'l')")
         self.server.run("capture", "create", "grown", "--from", self.source.url("postgres"), "--tables", "g.*", "--wait")
-        names = []
+        names: list[str] = []
         for run in self.by_command, self.by_session:
             for kind in "view", "materialized view":
                 names.append(f"larger{len(names)}")
