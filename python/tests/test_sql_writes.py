@@ -1,6 +1,8 @@
 """INSERT, UPDATE, DELETE, MERGE and CREATE TABLE AS through db.sql."""
 
 import datetime as dt
+import json
+import shlex
 import uuid
 from decimal import Decimal
 from typing import Any
@@ -89,6 +91,18 @@ class SQLWriteTest(ServerTest):
         self.db.create_table(self.name, pa.schema([("id", pa.int64()), currency, count]))
         shell(f"printf 'id\\n7\\n' | tidemark write {self.name}")
         self.assertEqual(self.rows("from @"), [(7, "USD", 1)])
+
+    def test_a_struct_that_lacks_a_field_gives_it_its_default(self) -> None:
+        fare = pa.struct([("n", pa.int64()), pa.field("unit", pa.string(), metadata={"tidemark.default": '"USD"'})])
+        self.db.create_table(self.name, pa.schema([("one", fare), ("many", pa.list_(fare)), ("named", pa.map_(pa.string(), fare))]))
+        given: list[Any] = [{"n": 1}, {"n": 2, "unit": None}, {"n": 3, "unit": "EUR"}]
+        rows = [{"one": each, "many": [each], "named": {"k": each}} for each in given]
+        self.db.write(self.name, rows)
+        self.db.write(self.name, {name: [row[name] for row in rows] for name in rows[0]})
+        shell(f"printf '%s\\n' {' '.join(shlex.quote(json.dumps(row)) for row in rows)} | tidemark write {self.name}")
+        self.assertEqual(given[0], {"n": 1})
+        units = self.rows("select one.n, one.unit, many[1].unit, named['k'].unit, count(*) from @ group by all order by 1")
+        self.assertEqual(units, [(1, "USD", "USD", "USD", 3), (2, None, None, None, 3), (3, "EUR", "EUR", "EUR", 3)])
 
     def test_an_insert_stores_its_own_time(self) -> None:
         now = {"tidemark.default_now": "true"}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
@@ -72,4 +74,13 @@ func TestAWriteGivesWhatItLacksTheDefault(t *testing.T) {
 	insert.Key = []string{"id"}
 	_, err = insert.Converter(input.Schema(), table)
 	require.ErrorIs(t, err, arrowcast.ErrNull)
+}
+
+func TestAnObjectThatLacksAKeyGetsTheDefaultOfItsField(t *testing.T) {
+	element := arrow.StructOf(withDefault("a string", arrowcast.Default{JSON: `"USD"`}), withDefault("b list<int8> not null", arrowcast.Default{JSON: "[1]"}))
+	b := array.NewBuilder(memory.DefaultAllocator, arrow.ListOf(element))
+	parse := arrowtext.NewParser(b, true, arrowtext.Style{Decimal: '.'})
+	require.NoError(t, parse(arrowtext.JSONValue(`[{"a":null},{},{"b":[]},null]`)))
+	require.JSONEq(t, `[{"a":null,"b":[1]},{"a":"USD","b":[1]},{"a":"USD","b":[]},null]`, string(arrowtext.AppendJSON(nil, b.NewArray(), 0)))
+	require.ErrorContains(t, parse(arrowtext.JSONValue(`[{"a":"x","a":"y"}]`)), "occurs twice")
 }

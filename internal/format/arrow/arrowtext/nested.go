@@ -8,6 +8,9 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 )
 
+// defaultKey repeats tableschema.DefaultKey, because the tests of that package import this one.
+const defaultKey = "tidemark.default"
+
 // nestedParser returns the parser of JSON for a list, map or struct builder, and nil for any other.
 func nestedParser(b array.Builder, style Style) Parser {
 	var parse Parser
@@ -35,23 +38,30 @@ func nestedParser(b array.Builder, style Style) Parser {
 	}
 }
 
+// structParser gives a field that an object lacks its default, or null.
 func structParser(b *array.StructBuilder, style Style) Parser {
 	t := b.Type().(*arrow.StructType)
 	parsers, values := make([]Parser, t.NumFields()), make([]Value, t.NumFields())
+	defaults, isGiven := make([]Value, t.NumFields()), make([]bool, t.NumFields())
 	for i, f := range t.Fields() {
 		parsers[i] = NewParser(b.FieldBuilder(i), f.Nullable, style)
+		if text, _ := f.Metadata.GetValue(defaultKey); text != "" {
+			defaults[i], _ = ParseJSON(text) // a table's defaults were checked when it got them
+		}
 	}
 	return func(v Value) (first error) {
-		clear(values)
+		copy(values, defaults)
+		clear(isGiven)
 		for key, member := range v.Members {
 			switch i, known := t.FieldIdx(key); {
 			case !known && style.IgnoreExtra:
 			case !known:
 				first = cmp.Or(first, fmt.Errorf("unknown field %s; add it with 'tidemark table alter --widen', or leave it out with --ignore-extra", Quote(key)))
-			case values[i].Kind != Null:
+			case isGiven[i] && values[i].Kind != Null:
 				first = cmp.Or(first, fmt.Errorf("field %s occurs twice", Quote(key)))
 			default:
 				values[i] = member
+				isGiven[i] = true
 			}
 		}
 		b.Append(true)

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from decimal import Decimal
 from typing import Any
 
@@ -81,17 +81,58 @@ def _count(text: str, kind: pa.DataType) -> int:
 
 
 def with_defaults(data: Any, schema: pa.Schema) -> Any:
-    """Completes the dicts of a list that lack a column which others have. The server could not tell that from a null."""
-    if not isinstance(data, list) or not any(map(has_default, schema)) or not all(isinstance(row, Mapping) for row in data):
+    """Completes the dicts that lack a column or field which others have. The server could not tell that from a null."""
+    if not any(map(_has_defaults, schema)):
         return data
-    rows = list(data)
-    for field in filter(has_default, schema):
-        # A delete needs only its key.
-        lacking = [at for at, row in enumerate(rows) if field.name not in row and row.get("_change") not in ("-D", "-U")]
-        if lacking and constant_json(field) is None:
-            raise InvalidError(f"row {lacking[0]} lacks {field.name!r}, and the default of that column is not applied; give its value, or None")
-        if lacking and any(field.name in row for row in rows):
-            value = constant_array(field)[0].as_py()
-            for at in lacking:
-                rows[at] = {**rows[at], field.name: value}
+    if isinstance(data, dict):
+        kinds = {field.name: field.type for field in schema}
+        return {name: _completed(values, kinds[name]) if name in kinds and isinstance(values, list) else values for name, values in data.items()}
+    if not isinstance(data, list) or not all(isinstance(row, Mapping) for row in data):
+        return data
+    return _completed_dicts(data, schema)
+
+
+def _has_defaults(field: pa.Field) -> bool:
+    return has_default(field) or any(_has_defaults(field.type.field(at)) for at in range(field.type.num_fields))
+
+
+def _completed(values: list[Any], kind: pa.DataType) -> list[Any]:
+    """Returns the values of a column with the defaults of the fields within them. It leaves those of a wrong shape as they are."""
+    if not _has_defaults(pa.field("", kind)):
+        return values
+    if pa.types.is_struct(kind):
+        dicts = iter(_completed_dicts([value for value in values if isinstance(value, Mapping)], kind))
+        return [next(dicts) if isinstance(value, Mapping) else value for value in values]
+    if pa.types.is_map(kind):
+        maps = [list(value.items()) if isinstance(value, dict) else value for value in values]
+        items = iter(_completed([item for pairs in maps if isinstance(pairs, list) for _, item in pairs], kind.item_type))
+        return [_with_items(value, items) if isinstance(value, dict | list) else value for value in values]
+    items = iter(_completed([item for value in values if isinstance(value, list | tuple) for item in value], kind.value_type))
+    return [[next(items) for _ in value] if isinstance(value, list | tuple) else value for value in values]
+
+
+def _with_items(entries: dict[Any, Any] | list[Any], items: Iterator[Any]) -> Any:
+    """A map is a dict, or a list of pairs."""
+    return {key: next(items) for key in entries} if isinstance(entries, dict) else [(key, next(items)) for key, _ in entries]
+
+
+def _completed_dicts(dicts: list[Any], fields: Iterable[pa.Field]) -> list[Any]:
+    rows = [dict(row) for row in dicts]
+    for field in filter(_has_defaults, fields):
+        if has_default(field):
+            _add_default(rows, field)
+        having = [row for row in rows if field.name in row]
+        for row, value in zip(having, _completed([row[field.name] for row in having], field.type), strict=True):
+            row[field.name] = value
     return rows
+
+
+def _add_default(rows: list[dict[str, Any]], field: pa.Field) -> None:
+    # A delete needs only its key.
+    lacking = [at for at, row in enumerate(rows) if field.name not in row and row.get("_change") not in ("-D", "D", "delete", "-U")]
+    if lacking and constant_json(field) is None:
+        raise InvalidError(f"row {lacking[0]} lacks {field.name!r}, and the default of that column is not applied; give its value, or None")
+    if lacking and any(field.name in row for row in rows):
+        value = constant_array(field)[0].as_py()
+        for at in lacking:
+            rows[at][field.name] = value
