@@ -27,6 +27,8 @@ var caveatKinds = map[convert.Caveat]struct {
 	convert.RawInfinity:     {text: "an infinite date or timestamp is stored as Debezium's number for it, because its column takes no null", recurs: true},
 	convert.ExcludedFromMap: {text: "--exclude names a field under one key of a map with a schema, which leaves it out under every key", recurs: true},
 	convert.UncheckedKey:    {text: "it lacks a column of the source's key, so rows with the same primary key replace each other unchecked", recurs: true},
+	convert.OtherDefault:    {text: "records that lack a field may have got another default than the latest version of their schema gives it", recurs: true},
+	convert.UnsureDefault:   {text: "the source has added a column that may be serial or computed, and Debezium does not send its values for older rows"},
 	convert.DeferredKey:     {text: "a flattened delete had other values than the row that it removed, which loses a row if the source's key is DEFERRABLE"},
 	convert.LateEvent:       {text: "an event from before the topic gained partitions came late, and may have replaced a newer change of its key"},
 	convert.TruncationOrder: {text: "an event's time and log position disagree on whether it came before a truncation, and its time has decided"},

@@ -33,6 +33,10 @@ func (p *progress) noteMigrations(records []convert.Record, b *convert.Batch) {
 			m.Partition = records[i].Partition
 			m.Offset = records[i].Offset
 			p.Migrations = append(slices.Clip(lastOf(p.Migrations, maxMigrations-1)), m)
+			isRename := len(m.Added) == len(m.Dropped) // as far as events can tell
+			if !isRename && slices.ContainsFunc(m.Added, b.Events[i].HasUnsureDefault) {
+				p.addCaveats(convert.UnsureDefault)
+			}
 		}
 		p.SourceColumns = columns
 	}

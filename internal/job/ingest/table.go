@@ -170,6 +170,9 @@ func (r *run) fit(ctx context.Context, table *tablecatalog.Table, records []conv
 			fitting = append(fitting, part)
 			continue
 		}
+		if err := r.converter.CheckNewDefaults(changes); err != nil {
+			return plan{}, tablejob.Lasting(err)
+		}
 		latest, err := r.table()
 		if err != nil {
 			return plan{}, err

@@ -298,6 +298,83 @@ func TestIngest_AFilterAndACopySeeTheDefaultThatTheTableHas(t *testing.T) {
 	})
 }
 
+func TestIngest_ReadsWarnIfASchemaChangesADefaultUntilTheTableFollows(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		withCurrency := func(currency string) string {
+			return r.register("t-value", idAndTotal+`,{"name":"currency","type":"string","default":"`+currency+`"}`)
+		}
+		r.produce(0, r.register("t-value", idAndTotal)+"\x02\x02", withCurrency("USD")+"\x04\x04\x06EUR")
+		r.create(protocol.IngestionSpec{})
+		require.Empty(t, r.warnings())
+		r.produce(0, withCurrency("NOK")+"\x06\x06\x06EUR")
+		require.Contains(t, r.warnings(), "another default")
+
+		followed := arrowcast.WithDefault(columns(t, "currency string").Field(0), arrowcast.Default{JSON: `"NOK"`})
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: protocol.Schema{Schema: arrow.NewSchema([]arrow.Field{followed}, nil)}}))
+		r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
+		require.Empty(t, r.warnings())
+		require.Contains(t, r.jsonRows(), `{"id":1,"total":1,"currency":"NOK"}`)
+	})
+}
+
+func TestIngest_StopsAtANewFieldWhoseDefaultIsTooLarge(t *testing.T) {
+	for _, size := range []int{arrowcast.MaxDefaultBytes - 2, arrowcast.MaxDefaultBytes - 1, 70_000} { // without its quotes
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				r.create(protocol.IngestionSpec{})
+				r.produce(0, r.register("t-value", idAndTotal)+"\x02\x02")
+				r.caughtUp()
+				want := `"` + strings.Repeat("x", size) + `"`
+				r.produce(0, r.register("t-value", idAndTotal+`,{"name":"note","type":"string","default":`+want+`}`)+"\x04\x04\x02y")
+				if len(want) > arrowcast.MaxDefaultBytes {
+					r.await(func(i *protocol.Ingestion) bool {
+						return strings.Contains(i.Reason, `the new field "note" has a default`)
+					})
+					r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Add: columns(t, "note string")}))
+					want = "null"
+				}
+				r.awaitCounts(2, 0)
+				require.Equal(t, []string{`{"id":1,"total":1,"note":` + want + `}`, `{"id":2,"total":2,"note":"y"}`}, r.jsonRows())
+			})
+		})
+	}
+}
+
+func TestIngest_ReadsWarnOfANewColumnThatTheSourceMayHaveComputed(t *testing.T) {
+	for name, test := range map[string]struct {
+		schema, value, older string
+		warns                bool
+	}{
+		"constant":     {`"type":"int32","default":7`, "2", "7", false},
+		"zero":         {`"type":"int32","default":0`, "0", "0", false},
+		"serial":       {`"type":"int32","default":0`, "2", "0", true},
+		"named serial": {`"type":"int32","default":0,"parameters":{"__debezium.source.column.type":"SERIAL"}`, "2", "null", true},
+		"now":          {`"type":"int64","name":"io.debezium.time.MicroTimestamp","default":0`, "2", "null", true},
+		"random text":  {`"type":"string","default":""`, `"x"`, `""`, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium, Options: protocol.Options{Buckets: 1}})
+				c := r.connector()
+				c.keyType, c.fields = "int32", `{"field":"n","type":"int32","default":0}`
+				c.event("c", `"id":1`, `"n":1`)
+				c.stored()
+				c.fields += `,{"field":"added",` + test.schema + `}`
+				c.event("c", `"id":2`, `"n":2,"added":`+test.value)
+				c.stored()
+				require.Contains(t, r.jsonRows(), `{"id":1,"n":1,"added":`+test.older+`}`)
+				if test.warns {
+					r.acceptCaveat("serial or computed")
+				}
+				require.Empty(t, r.warnings())
+			})
+		})
+	}
+}
+
 func TestIngest_OlderRowsAndLateEventsOfDebeziumGetTheDefaultOfANewColumn(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)

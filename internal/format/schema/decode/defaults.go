@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"reflect"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -14,6 +15,17 @@ import (
 
 // Defaults go both ways. A decoded field says what its schema's default is, so that a table which gains the field gives its older rows
 // that value. And JSON that lacks a key gets the default of the column that is expected there.
+
+// These keys of a decoded field's metadata are "true" if a table cannot follow the default in the latest version of its schema.
+const (
+	// MetaDefaultUnfit means that no table can keep the default, as when it exceeds [arrowcast.MaxDefaultBytes].
+	MetaDefaultUnfit = "tidemark.default_unfit"
+	// MetaDefaultDiffers means that the rows of records which lack the field may have another value.
+	MetaDefaultDiffers = "tidemark.default_differs"
+)
+
+// maxAvroDefaultBytes bounds the encoding of a default that records get.
+const maxAvroDefaultBytes = 64 << 10
 
 // wasAdded reports whether a version before the field's first has its parent. A field that every version has needs no default in a
 // table. There it would only stand in for the values of other types of records, or of fields that were not stored.
@@ -54,12 +66,11 @@ type avroFieldDefault struct {
 // defaultOf returns the default of the latest version that has one. If the table has that of an earlier version, it returns that
 // instead, so that a record gives the same row whenever it is stored.
 func (c *avroCompiler) defaultOf(member avroMember, at place, depth int) (latest avroFieldDefault) {
-	const maxDefaultBytes = 64 << 10
 	for v, f := range slices.Backward(member.fields.versions) {
 		if f == nil || !f.HasDefault {
 			continue
 		}
-		value, err := avroresolve.Default(*f, maxDefaultBytes)
+		value, err := avroresolve.Default(*f, maxAvroDefaultBytes)
 		if err != nil {
 			continue
 		}
@@ -75,6 +86,29 @@ func (c *avroCompiler) defaultOf(member avroMember, at place, depth int) (latest
 		}
 	}
 	return latest
+}
+
+// withDoubts marks a field whose latest default does not reach all rows that lack it.
+func (c *avroCompiler) withDoubts(f arrow.Field, member avroMember, at place, depth int) arrow.Field {
+	declaring := slices.DeleteFunc(slices.Clone(member.fields.versions), func(f *avrotype.Field) bool { return f == nil || !f.HasDefault })
+	if len(declaring) == 0 {
+		return f
+	}
+	latest := declaring[len(declaring)-1]
+	value, err := avroresolve.Default(*latest, maxAvroDefaultBytes)
+	var constant arrowcast.Default
+	if err == nil && latest.Default != nil {
+		types := avroLineage{versions: member.types.versions, self: slices.Index(member.fields.versions, latest)}
+		constant = c.probe(avroFieldDefault{types: types, value: value}, at, depth)
+	}
+	if latest.Default != nil && constant.JSON == "" {
+		f = arrowcast.WithMetadata(f, MetaDefaultUnfit, "true")
+	}
+	hasChanged := slices.ContainsFunc(declaring, func(other *avrotype.Field) bool { return !reflect.DeepEqual(other.Default, latest.Default) })
+	if at.column != nil && ((err != nil && latest.Default != nil) || (hasChanged && at.defaultJSON != constant.JSON)) {
+		f = arrowcast.WithMetadata(f, MetaDefaultDiffers, "true")
+	}
+	return f
 }
 
 // probe decodes a default.
@@ -99,7 +133,7 @@ func (c *avroCompiler) member(records lineage[*avrotype.Type], member avroMember
 	}
 	n := c.node(member.name, member.types, at, depth)
 	if isMarked {
-		n.column.field = withDefault(n.column.field, d.constant)
+		n.column.field = c.withDoubts(withDefault(n.column.field, d.constant), member, at, depth)
 	}
 	if member.absent {
 		return &avroNode{kind: avroDefault, column: n.column, children: []*avroNode{n}, value: d.value}
@@ -122,6 +156,9 @@ func markDefaults(messages messageLineage, members []protoMember, n *protoNode) 
 func WithJSONDefault(f arrow.Field, value []byte) arrow.Field {
 	if len(value) == 0 {
 		return f
+	}
+	if len(value) > arrowcast.MaxDefaultBytes {
+		return arrowcast.WithMetadata(f, MetaDefaultUnfit, "true")
 	}
 	n := newJSONNode(jsonColumn(f), jsonRules{})
 	return withDefault(f, constantOf(n.column, func(a *allowance) error { return n.read(&jsonInput{text: string(value), allowance: a}) }))

@@ -15,6 +15,8 @@ const (
 	LateEvent       Caveat = "late_event"
 	TruncationOrder Caveat = "truncation_order"
 	Compacted       Caveat = "compacted"
+	OtherDefault    Caveat = "other_default"
+	UnsureDefault   Caveat = "unsure_default"
 )
 
 // AddCaveat notes each kind once.
@@ -31,6 +33,9 @@ func (c *Converter) findCaveats(changes *Changes, b *Batch) {
 	}
 	if changes.excludesFromAllKeys {
 		b.AddCaveat(ExcludedFromMap)
+	}
+	if doubts := changes.types.doubts; doubts != nil && doubts.differs {
+		b.AddCaveat(OtherDefault)
 	}
 	if changes.ContradictsTruncation {
 		b.AddCaveat(TruncationOrder)

@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,11 +11,72 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
+	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // computedDefault matches what Debezium gives as the default of a time or UUID that a function computes, such as now().
 var computedDefault = regexp.MustCompile(`^"(1970-01-01(T00:00:00[.0]*Z?)?|00:00:00[.0]*Z?|00000000-0000-0000-0000-000000000000)"$`)
+
+// emptyDefault matches the other defaults that Debezium gives in place of a function or a sequence, as they are written.
+var emptyDefault = regexp.MustCompile(`^(0(\.0*)?|"(|\{\}|AA==|\\\\x00|0(\.0*)?)")$`)
+
+// mayBeComputed reports whether the default of a column of Debezium's may stand for one that gives each row another value. An event
+// does not say so, but a row with that very value shows that the default is a constant.
+func mayBeComputed(written arrow.Field, values arrow.Array) bool {
+	text := arrowcast.DefaultOf(written).JSON
+	if !emptyDefault.MatchString(text) && !computedDefault.MatchString(text) {
+		return false
+	}
+	var value []byte
+	for row := range values.Len() {
+		value = arrowtext.AppendJSON(value[:0], values, row)
+		if string(value) == text {
+			return false
+		}
+	}
+	return true
+}
+
+// HasUnsureDefault reports whether the default of a column may not be what the source's older rows have.
+func (e *Event) HasUnsureDefault(name string) bool {
+	if e.written == nil || !e.written.Schema().HasField(name) {
+		return false
+	}
+	at := e.written.Schema().FieldIndices(name)[0]
+	f := e.written.Schema().Field(at)
+	logical, _ := f.Metadata.GetValue(decode.MetaConnectName)
+	isTime := strings.HasPrefix(logical, "io.debezium.time.") || isTemporal(f.Type) // other databases have a stand-in only for those
+	return (isTime || e.MayBeFromPostgreSQL()) && mayBeComputed(f, e.written.Column(at))
+}
+
+// defaultDoubts collects what decoded fields say about defaults that a table cannot follow.
+type defaultDoubts struct {
+	unfit   string // the path of such a field that the table lacks, or empty
+	differs bool
+}
+
+// note does nothing if d is nil.
+func (d *defaultDoubts) note(written arrow.Field, to destination) {
+	if d == nil || written.Metadata.Len() == 0 {
+		return
+	}
+	isNew := to.field.Name == ""
+	if isNew && !to.isLeftOut && written.Metadata.FindKey(decode.MetaDefaultUnfit) >= 0 {
+		d.unfit = to.path[1:]
+	}
+	d.differs = d.differs || (!isNew && written.Metadata.FindKey(decode.MetaDefaultDiffers) >= 0)
+}
+
+// CheckNewDefaults returns an error if a table would gain a field without its default, so that its older rows would be null.
+func (c *Converter) CheckNewDefaults(changes *Changes) error {
+	doubts := changes.types.doubts
+	if doubts == nil || doubts.unfit == "" || c.spec.IgnoreExtra {
+		return nil
+	}
+	return fmt.Errorf("the new field %q has a default that a table cannot keep, such as one above %d bytes; exclude the field, or add it "+
+		"with 'tidemark table alter', which leaves it null in the older rows", doubts.unfit, arrowcast.MaxDefaultBytes)
+}
 
 // withDefault gives a field of its logical type the default that it had as it was written. Only a field that the table lacks needs one.
 func (l logicalTypes) withDefault(f, written arrow.Field, to destination) arrow.Field {
@@ -22,7 +84,7 @@ func (l logicalTypes) withDefault(f, written arrow.Field, to destination) arrow.
 		return f
 	}
 	value := arrowcast.ConstantOf(written)
-	if value == nil {
+	if value == nil || strings.HasSuffix(sourceTypeOf(written.Metadata), "SERIAL") {
 		return f
 	}
 	data, err := l.values(arrowcast.Repeat(written.Type, value, 1).Data(), written.Metadata, to)

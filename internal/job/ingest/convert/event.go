@@ -41,6 +41,8 @@ type Event struct {
 	before, after, source eventPart
 	// rewritten is the row of a flattened event that has the field __deleted.
 	rewritten eventPart
+	// written has the rows that were decoded with this one, in the types of their schema. It is nil if they have none.
+	written arrow.RecordBatch
 	// schemaless means that after is JSON without a schema.
 	schemaless bool
 	// changesKey means that before has another primary key than after.

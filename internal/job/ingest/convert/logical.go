@@ -27,10 +27,11 @@ type logicalTypes struct {
 	// decimalForms outlives the call, and has the form of the latest unambiguous decimal at each path.
 	decimalForms map[string]decimalForm
 	leftOut      exclusions // see [Converter.WithholdDefaults]
+	doubts       *defaultDoubts
 }
 
 func (c *Converter) logicalTypes(table *arrow.Schema) logicalTypes {
-	return logicalTypes{table: table, debezium: c.debezium(), decimalForms: c.decimalForms, leftOut: c.leftOut}
+	return logicalTypes{table: table, debezium: c.debezium(), decimalForms: c.decimalForms, leftOut: c.leftOut, doubts: &defaultDoubts{}}
 }
 
 // withoutNullable leaves out the columns that cannot be part of the primary key, so that their values cannot fail a delete.
@@ -100,6 +101,7 @@ func (l logicalTypes) children(data arrow.ArrayData, to destination) (arrow.Arra
 			return nil, fmt.Errorf("%q: %w", f.Name, err)
 		}
 		children[i] = converted
+		l.doubts.note(f, column)
 		fields[i] = l.withDefault(arrow.Field{Name: f.Name, Type: converted.DataType(), Nullable: f.Nullable}, f, column)
 	}
 	return withChildren(data, fields, children), nil

@@ -126,6 +126,7 @@ func (c *Changes) add(part Part, deletes bool) {
 		columns := sourceColumnsOf(part.Rows.Schema())
 		for _, index := range part.Index {
 			c.Events[index].Columns = columns
+			c.Events[index].written = part.Rows
 		}
 		var err error
 		part, err = withoutPlaceholders(part, c.Events)
