@@ -2,11 +2,13 @@
 
 import warnings
 from collections.abc import Callable
+from dataclasses import replace
 
 import pyarrow as pa
 from support import ServerTest, restart, shell
 
 import tidemark
+from tidemark._client.scan import Scan, at_offsets
 
 
 class WarningsTest(ServerTest):
@@ -23,6 +25,18 @@ class WarningsTest(ServerTest):
         printed = shell(f'tidemark sql "{query}" 2>&1 >/dev/null').splitlines()
         self.assertEqual([f"warning: {message}" for message in here], printed)
         return here
+
+    def test_a_statement_warns_if_a_scan_or_count_gets_rows_from_after_its_moment(self) -> None:
+        rows = pa.table({"k": [1, 2], "v": [1, 1]})
+        self.db.write(self.name, rows, primary_key="k", version_column="v", versioned_deletes=True, buckets=2)
+        source = self.db.table(self.name)._source
+        moment = source.connection.action("capture_offsets", names=[source.name])["moment"]["tables"][source.name]
+        scan = Scan(at_offsets(replace(source, quiet=True), moment))
+        self.assertEqual(self.caught(scan.to_table) + self.caught(scan.count_rows), [])
+        self.db.sql(f"delete from {self.name} where k = 1")
+        for read in scan.to_table, scan.count_rows:
+            [message] = self.caught(read)
+            self.assertIn("not read at one moment", message)
 
     def test_a_delete_warns_while_a_replay_could_undo_it(self) -> None:
         name = self.name

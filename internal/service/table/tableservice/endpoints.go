@@ -179,7 +179,10 @@ func (s *Scans) scanRanges(ctx context.Context, grouped flightrpc.Scan, out Outp
 			tickets = append(tickets, t)
 		}
 		read := func(ctx context.Context, i int, emit inorder.Emit[scanned]) error {
-			return s.Scan(withPart(ctx, i), tickets[i], newBucketOutput(tickets[i], emit))
+			return s.Scan(withPart(ctx, i), tickets[i], newBucketOutput(tickets[i], func(next scanned, cost int64) error {
+				next.hasWarning = isNewerThanPreferred(tickets[i], next.batch)
+				return emit(next, cost)
+			}))
 		}
 		if err := inorder.Each(ctx, len(tickets), read, joined.send); err != nil {
 			return err
@@ -202,7 +205,7 @@ func (j *joinedOutput) send(next scanned) error {
 		j.begun = true
 		return j.out.Begin(next.schema)
 	}
-	if next.batch.Rows == 0 {
+	if next.batch.Rows == 0 && !next.hasWarning {
 		return nil
 	}
 	j.rows += next.batch.Rows

@@ -138,6 +138,31 @@ func missedMoment(name string) string {
 		"they are too many, one has not answered, or large statements kept writing to the table"
 }
 
+// warnOfNewerRows says that a read has left its moment. The Python package finds this warning by the words "not read at one moment".
+func warnOfNewerRows(ctx context.Context, name string) {
+	warning.Add(ctx, "table %s was not read at one moment with the rest of the query, so the result may have a write without an earlier one: "+
+		"the changes that it has had since the query began could not be left out", name)
+}
+
+// isNewerThanPreferred reports whether a batch of a ticket reflects changes that [flightrpc.Planned.IsPreferred] asks to leave out.
+func isNewerThanPreferred(t flightrpc.Scan, b Batch) bool {
+	return t.Planned != nil && t.Planned.IsPreferred && b.Info.Snapshot && b.Info.BaseOffset > t.Planned.Offset
+}
+
+// momentOutput warns of such batches. It goes by their offsets, since a leader's warnings do not pass a node that forwards its scan.
+type momentOutput struct {
+	Output
+	ticket flightrpc.Scan
+	warn   func()
+}
+
+func (o momentOutput) Send(b Batch) error {
+	if isNewerThanPreferred(o.ticket, b) {
+		o.warn()
+	}
+	return o.Output.Send(b)
+}
+
 // bucketEnd is an offset below which a bucket has all acknowledged rows.
 type bucketEnd struct {
 	id     meta.BucketID

@@ -6,8 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -127,5 +129,74 @@ func TestASnapshotHasNoRowsOfATableThatHadNoPartitionYet(t *testing.T) {
 		at, err := sn.At(r.ctx, "default.t")
 		require.NoError(t, err)
 		require.Empty(t, r.read(at.Apply(flightrpc.Selection{})))
+	})
+}
+
+// warningsOf returns how many warnings a read, a count and a grouped ticket get. A ticket's must be there before its last batch.
+func (r *rig) warningsOf(selection flightrpc.Selection) (counts []int) {
+	ctx, warnings := warning.Collect(r.ctx)
+	p, err := r.Plans.Plan(ctx, "t", selection)
+	require.NoError(r.t, err)
+	require.NoError(r.t, r.Scans.Read(ctx, p, func(arrow.RecordBatch, protocol.Batch) error { return nil }))
+	counts = append(counts, len(warnings.Take()))
+
+	ctx, warnings = warning.Collect(r.ctx)
+	_, err = r.Plans.Count(ctx, "t", selection)
+	require.NoError(r.t, err)
+	counts = append(counts, len(warnings.Take()))
+
+	grouped := withoutRange(p.Tickets[0])
+	for _, ticket := range p.Tickets {
+		grouped.Ranges = appendRange(grouped.Ranges, ticket)
+	}
+	ctx, warnings = warning.Collect(r.ctx)
+	out := &warnedOutput{warnings: warnings}
+	require.NoError(r.t, r.Scans.Scan(ctx, grouped, out))
+	return append(counts, out.sent)
+}
+
+// warnedOutput counts the warnings that a listener would send with the batches.
+type warnedOutput struct {
+	warnings *warning.List
+	sent     int
+}
+
+func (*warnedOutput) Begin(*arrow.Schema) error { return nil }
+
+func (o *warnedOutput) Send(Batch) error {
+	o.sent += len(o.warnings.Take())
+	return nil
+}
+
+func TestAReadWarnsOnlyIfItGetsRowsFromAfterItsMoment(t *testing.T) {
+	options := protocol.Options{PrimaryKey: []string{"day"}, Buckets: 2, Merge: protocol.MergeVersion, VersionColumn: "n", VersionedDeletes: true}
+	for cause, happen := range map[string]func(*rig){
+		"too many changes": func(r *rig) { r.Scans.maxUndoBytes = 1 },
+		"a trimmed log":    (*rig).trimAll,
+		"a versioned delete": func(r *rig) {
+			r.write(r.writer(flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}, Delete: true}), "[1,3]")
+		},
+	} {
+		run(t, options, func(t *testing.T, r *rig) {
+			w := r.tableWriter()
+			r.write(w, "[1,1]")
+			then := r.Plans.AtOneMoment(r.ctx, "t", flightrpc.Selection{})
+			r.write(w, "[1,2]")
+			require.Equal(t, []int{0, 0, 0}, r.warningsOf(then), cause)
+			happen(r)
+			require.Equal(t, []int{1, 1, 1}, r.warningsOf(then), cause)
+		})
+	}
+}
+
+func TestAPlanWarnsIfItGivesUpItsMoment(t *testing.T) {
+	run(t, keyedByDay, func(t *testing.T, r *rig) {
+		w := r.tableWriter()
+		r.write(w, "[1,1] [2,1]")
+		then := r.Plans.AtOneMoment(r.ctx, "t", flightrpc.Selection{})
+		r.write(w, "[1,2]")
+		r.trimAll()
+		then.AtCommit = new(*then.AtCommit + 1) // as if a load had committed since
+		require.Equal(t, []int{1, 1, 0}, r.warningsOf(then))
 	})
 }

@@ -119,6 +119,9 @@ func (s *Plans) plan(ctx context.Context, name string, selection flightrpc.Selec
 	p.buckets, p.counters = routing.NewPruner(table, compiled.predicateOrNil()).Prune(table.Buckets)
 	if selection.AtCommit != nil {
 		selection.At = s.fitOffsets(ctx, table, selection)
+		if len(selection.At) == 0 && len(p.selection.At) > 0 && len(p.buckets) > 0 {
+			warnOfNewerRows(ctx, table.Name)
+		}
 	}
 	if len(selection.At) > 0 {
 		if p.at, err = s.offsetsByBucket(table, selection); err != nil {

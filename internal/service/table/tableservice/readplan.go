@@ -96,6 +96,8 @@ type scanned struct {
 	bucket protocol.Bucket
 	schema *arrow.Schema
 	batch  Batch
+	// hasWarning makes a grouped ticket send even an empty batch, since warnings travel with one.
+	hasWarning bool
 }
 
 // passRows decodes the first rows of the batch for f, unless they are none.

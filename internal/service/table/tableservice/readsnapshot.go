@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -115,6 +116,9 @@ func (sn *ReadSnapshot) At(ctx context.Context, name string) (TableAt, error) {
 // AtIfPossible is [ReadSnapshot.At] for a read that must not fail for the moment's sake: see [flightrpc.Selection.AtCommit].
 func (sn *ReadSnapshot) AtIfPossible(ctx context.Context, name string) (_ TableAt, isKnown bool) {
 	at, err := sn.At(ctx, name)
+	if err != nil {
+		warning.Add(ctx, "%s", missedMoment(name))
+	}
 	if ends, has := sn.cut.tables[name]; has && sn.cut.after.Level() >= meta.LevelRelease0120 {
 		at.AtCommit = &ends.loads.lastCommit
 	}

@@ -87,6 +87,9 @@ func (s *Scans) Scan(ctx context.Context, ticket flightrpc.Scan, out Output) (er
 		defer s.noteScan(table.ID)()
 	}
 	out = readableOutput(ctx, table, out)
+	if table != nil && ticket.Planned != nil && ticket.Planned.IsPreferred {
+		out = momentOutput{Output: out, ticket: ticket, warn: func() { warnOfNewerRows(ctx, table.Name) }}
+	}
 	if ticket.Pinned && ticket.Op == flightrpc.OpScan && ticket.Offset != nil && ticket.To != nil && *ticket.Offset == *ticket.To {
 		columns, err := s.selectColumns(ctx, ticket, table)
 		if err != nil {

@@ -363,8 +363,7 @@ class Connection:
             return dict(json.loads(results[0].body.to_pybytes()))
 
         result = self.on_any_node(call)
-        if not quiet:
-            warn_of(result)
+        warn_of(result, quiet)
         return result
 
     def action(self, action: str, /, **body: Any) -> Document:

@@ -163,8 +163,8 @@ class Scan:
         info = connection.retrying(
             lambda: connection.on_any_node(lambda client: client.get_flight_info(descriptor, connection.options(quiet=source.quiet)))
         )
-        if info.app_metadata and not source.quiet:
-            warn_of(json.loads(info.app_metadata))
+        if info.app_metadata:
+            warn_of(json.loads(info.app_metadata), source.quiet)
         return info.endpoints, info.total_records
 
     def _batches(self, plan: _Plan) -> Iterator[pa.RecordBatch]:
@@ -352,6 +352,8 @@ class _Stream:
         with translated():
             for chunk in self._reader:
                 self._position = chunk.app_metadata
+                if self._position and b"result_warnings" in (info := self._position.to_pybytes()):
+                    warn_of(json.loads(info), quiet=True)  # the plan has given the others
                 batch = chunk.data
                 if batch is not None and batch.num_rows:
                     self._bytes += batch.get_total_buffer_size()

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 _PACKAGE = __name__.partition(".")[0] + "."
+_NEWER_ROWS = "not read at one moment"
 
 
 class ResultWarning(UserWarning):
@@ -26,7 +27,8 @@ def warn(message: str) -> None:
     warnings.warn(message, ResultWarning, stacklevel=level)
 
 
-def warn_of(result: Mapping[str, Any]) -> None:
-    """Passes on the warnings in a document of the server."""
+def warn_of(result: Mapping[str, Any], quiet: bool = False) -> None:
+    """Passes on the warnings in a document of the server. quiet keeps only that of newer rows, which a statement cannot foresee."""
     for message in result.get("result_warnings", ()):
-        warn(message)
+        if not quiet or _NEWER_ROWS in message:
+            warn(message)
