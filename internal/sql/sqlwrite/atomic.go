@@ -92,8 +92,10 @@ func (a *Attempt) openChanges(ctx context.Context, t *tablecatalog.Table) (*atom
 }
 
 // replace takes rows with all columns of the table.
-func (w *atomicWrite) replace(rows arrow.RecordBatch) error {
-	return w.add(withChanges(rows, bytes.Repeat([]byte{arrowbatch.Insert}, int(rows.NumRows()))))
+func (w *atomicWrite) replace(rows arrow.RecordBatch) error { return w.add(asInserts(rows)) }
+
+func asInserts(rows arrow.RecordBatch) arrow.RecordBatch {
+	return withChanges(rows, bytes.Repeat([]byte{arrowbatch.Insert}, int(rows.NumRows())))
 }
 
 // remove takes the [identityOf] rows.

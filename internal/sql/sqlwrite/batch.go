@@ -139,7 +139,7 @@ func (b *batch) beginInsert(t *tablecatalog.Table, columns *arrow.Schema, upsert
 
 // addNew takes converted rows of a plain INSERT or COPY.
 func (b *batch) addNew(rows arrow.RecordBatch) error {
-	if p := b.write.pending; p != nil && !b.changesRows && !p.fits(rows) {
+	if p := b.write.pending; p != nil && !b.changesRows && !p.fits(asInserts(rows)) {
 		if err := b.streamPending(); err != nil {
 			return err
 		}

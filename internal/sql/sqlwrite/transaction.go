@@ -3,11 +3,13 @@ package sqlwrite
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -189,11 +191,36 @@ func (t *Transaction) Commit() error {
 	t.ended = errRolledBack
 	defer t.cancel(nil)
 	b := t.batch
-	err := b.finish(context.Cause(t.ctx))
+	cause := context.Cause(t.ctx)
+	if cause == nil && b.write != nil {
+		cause = t.service.checkColumnsRemain(b.write.table)
+	}
+	err := b.finish(cause)
 	if coded, ok := errors.AsType[codedError](err); ok && coded.code == uniqueViolation && b.insert != nil && b.insert.hasRestarted {
 		return errConcurrentChange(b.write.table)
 	}
 	return asSerializationFailure(err)
+}
+
+// checkColumnsRemain returns a conflict if a table was dropped, or one of its columns dropped or renamed. Rows are stored by the
+// names of their columns, so their values could otherwise reach another one.
+func (s *Service) checkColumnsRemain(former *tablecatalog.Table) error {
+	now, err := s.o.Catalog.ByID(former.ID)
+	if isMissing(err) {
+		if _, err = s.successor(former); isMissing(err) {
+			return conflict(former)
+		}
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	was := former.Newest()
+	named, err := now.Newest().Select(arrowcast.Names(was.Schema))
+	if err != nil || !slices.Equal(named.Fields, was.Fields) {
+		return conflict(former)
+	}
+	return nil
 }
 
 // Rollback drops the rows, unless they are committed. It may be repeated.

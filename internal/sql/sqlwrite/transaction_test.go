@@ -13,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -206,5 +208,86 @@ func TestALargeTransactionIsStagedWithoutALockAndEndsWhole(t *testing.T) {
 				r.requireNoLoad()
 			})
 		}
+	}
+}
+
+func TestInsertsOfATransactionGoOnWhereverThePendingRowsEnd(t *testing.T) {
+	for free := int64(0); free < 1024; free += 16 {
+		withTables(t, func(t *testing.T, r *rig) {
+			r.create(oneBucket)
+			within, tx := r.begin(r.ctx, nil)
+			within.expect("insert into t values (1, 1)", ok)
+			tx.batch.write.pending.bytes = maxPendingBytes - free
+			within.expect("insert into t values (2, 2)", ok, "insert into t values (3, 3)", ok)
+			require.NoError(t, tx.Commit())
+			require.Len(t, r.rows("t"), 3)
+		})
+	}
+}
+
+func TestACommitAfterAChangeOfItsTableIsWholeOrAConflict(t *testing.T) {
+	alter := func(r *rig, a protocol.Alteration) {
+		_, err := r.service.o.Tables.DDL.AlterTable(r.ctx, flightrpc.AlterTable{Named: protocol.Named{Name: "t"}, Alteration: a})
+		require.NoError(r.t, err)
+	}
+	const addN = "alter table t add column n bigint"
+	for name, each := range map[string]struct {
+		change    func(*rig)
+		mayCommit bool
+	}{
+		"truncated":  {func(r *rig) { r.expect("truncate t", ok) }, true},
+		"new column": {func(r *rig) { r.expect("alter table t add column m bigint", ok) }, true},
+		"new table":  {func(r *rig) { r.expect("drop table t", ok, "create table t (id bigint, n bigint)", ok) }, false},
+		"column dropped and added": {func(r *rig) {
+			alter(r, protocol.Alteration{Drop: []string{"n"}})
+			r.expect(addN, ok)
+		}, false},
+		"column renamed and added": {func(r *rig) {
+			alter(r, protocol.Alteration{Rename: map[string]string{"n": "m"}})
+			r.expect(addN, ok)
+		}, false},
+	} {
+		for _, options := range []protocol.Options{{}, {Buckets: 4}, oneBucket, fourBuckets} {
+			withTables(t, func(t *testing.T, r *rig) {
+				r.create(options)
+				r.runRebuilds()
+				r.expect("insert into t values (0, 0)", ok)
+				within, tx := r.begin(r.ctx, nil)
+				within.expect("insert into t values (1, 1), (2, 2)", ok, "insert into t values (3, 3), (4, 4)", ok)
+				each.change(r)
+				want := len(r.rows("t"))
+				if err := tx.Commit(); err == nil && each.mayCommit {
+					want += 4
+				} else {
+					require.Equal(t, serializationFailure, codeOf(err), "%s: %v", name, err)
+				}
+				require.Len(t, r.rows("t"), want, name)
+			})
+		}
+	}
+}
+
+func TestASnapshotHasTheRowsOfATableThatWasReplacedTwiceUntilTheyAreDropped(t *testing.T) {
+	for _, names := range [][]string{nil, {"default.t"}} {
+		withTables(t, func(t *testing.T, r *rig) {
+			r.create(protocol.Options{})
+			r.runRebuilds()
+			r.expect("insert into t values (1, 1), (2, 2)", ok)
+			plans := r.service.o.Tables.Plans
+			snapshot, err := plans.NewReadSnapshot(r.ctx, names, true)
+			require.NoError(t, err)
+			r.node.Jump(time.Millisecond)
+			r.expect("insert into t values (3, 3)", ok, "truncate t", ok, "insert into t values (4, 4)", ok, "truncate t", ok)
+			at, err := snapshot.At(r.ctx, "default.t")
+			require.NoError(t, err)
+			counted, err := plans.Count(r.ctx, "t", at.Apply(flightrpc.Selection{}))
+			require.NoError(t, err)
+			require.EqualValues(t, 2, counted.Rows)
+			require.NoError(t, snapshot.CheckRetained(r.ctx, "default.t"))
+
+			r.node.Jump(48 * time.Hour)
+			r.pass(3 * time.Minute)
+			require.ErrorIs(t, snapshot.CheckRetained(r.ctx, "default.t"), tableservice.ErrRowsGone)
+		})
 	}
 }
