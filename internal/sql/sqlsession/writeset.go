@@ -62,14 +62,26 @@ type writeSet struct {
 	kind       writeKind
 	target     tableName
 	hasCreated bool
+	// definition is that write, if it runs only at the commit.
+	definition tokens
 }
 
 var errBesideDefinition = Errorf("25001", "DROP cannot share a transaction, query or batch with another change, and no change can follow "+
 	"ALTER or CREATE OR REPLACE, since a failure could not undo both. "+sqlwrite.AutocommitAdvice)
 
+var errAfterDefinition = Errorf("25001", "TRUNCATE, DROP, ALTER and CREATE OR REPLACE run at the commit, so their transaction, query or batch "+
+	"cannot go on to create or change a table that they name. "+sqlwrite.AutocommitAdvice)
+
+// definitionNames reports whether the waiting definition may mean a table, whose change at once would then come before it.
+func (s *writeSet) definitionNames(name tableName) bool {
+	return slices.ContainsFunc(s.definition, func(each token) bool { return each.IsName() && strings.EqualFold(each.Value(), name.table) })
+}
+
 // add fails if a write does not fit the others. Whether two names mean the same table is left to [sqlwrite.Transaction].
 func (s *writeSet) add(kind writeKind, st *sqlstatement.Statement) error {
 	switch {
+	case (kind == temporaryWrite || kind == creation) && s.definitionNames(targetOf(st)):
+		return errAfterDefinition
 	case kind < creation:
 	case s.kind.changesCatalog(), kind == removal && (s.hasCreated || s.kind != noWrite):
 		return errBesideDefinition
@@ -78,6 +90,9 @@ func (s *writeSet) add(kind writeKind, st *sqlstatement.Statement) error {
 	case s.kind == noWrite:
 		s.kind = kind
 		s.target = targetOf(st)
+		if kind.isDefinition() {
+			s.definition = st.Tokens
+		}
 	case s.kind != joinableRows || kind != joinableRows || !strings.EqualFold(s.target.table, targetOf(st).table):
 		return sqlwrite.ErrSecondWrite
 	}
