@@ -390,7 +390,7 @@ func TestAPipeIsCheckedLikeAFileUnlessItPausesOrLastsTooLong(t *testing.T) {
 				_, _ = io.WriteString(w, "a,b\n")
 				for range c.parts {
 					_, _ = io.WriteString(w, lines)
-					time.Sleep(c.pause)
+					<-time.After(c.pause)
 				}
 				_, _ = io.WriteString(w, "x,oops\n")
 				_ = w.Close()
