@@ -365,6 +365,24 @@ class ViewPlanTest(unittest.TestCase):
                 rig.run(is_full="has_scanned" in rig.outcome)
             self.assertEqual(rig.shown(), rig.expected())
 
+    def test_a_join_loses_a_row_whose_partner_expires_during_the_round_that_takes_it_out(self) -> None:
+        joined = "from log join s.visits v using (shop)"
+        for query in f"select log.id, v.n {joined}", f"select log.city, sum(v.n) s {joined} group by 1":
+            with self.subTest(query):
+                rig = Rig(query, expires=True)
+                log, visits = rig.sources["default.log"], rig.sources["s.visits"]
+                for shop in 1, 2:
+                    log.write(fact(id=shop, city=str(shop), shop=shop))
+                    visits.write(fact(shop=shop, n=shop))
+                rig.run()
+                log.expire(1)
+                visits.hidden = 1
+                rig.run()
+                visits.expire(1)
+                visits.hidden = 0
+                rig.run(is_full="has_scanned" in rig.outcome)
+                self.assertEqual(rig.shown(), rig.expected())
+
     def test_an_expiry_reads_no_other_rows_than_those_of_groups_that_it_leaves_in_doubt(self) -> None:
         minute = "date_trunc('minute', ts) m"
         for query, most in {

@@ -70,6 +70,9 @@ class Round:
         tables = {name: Table(source.schema, source.key) for name, source in self._sources.items()}
         program = self._program = with_current_averages(self._session, self._program, tables)
         only_adds = program.only_adds and not is_full and not any(self._changes(j.source).exist for j in program.joins)
+        if only_adds and self._has_removed() and any(not self._sources[join.source].key for join in program.joins):
+            # A joined log may have lost the partners of the removed rows by now. No later round would find what they gave the view.
+            self._notes["has_scanned"] = True
         if only_adds and not program.totals:
             return self._change_rows()
         if not is_full and (program.kind == ADD or only_adds):
