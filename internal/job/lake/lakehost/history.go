@@ -186,7 +186,7 @@ func (h *history) fetch(ctx context.Context, r tableservice.ReadRequest) (err er
 		if h.reader == nil {
 			var definition laketable.Definition
 			if h.lake, definition, err = h.open(ctx); err != nil {
-				return err
+				return h.explainOpen(ctx, r.From, err)
 			}
 			h.reader = h.lake.Read(definition, bucketOf(h.id), laketable.ReadOptions{
 				From: r.From, To: r.To, Columns: r.Columns, Times: true, Filter: r.Filter, Count: r.Count, Limit: r.MaxRows, Reserve: h.reserve,
@@ -209,6 +209,16 @@ func (h *history) fetch(ctx context.Context, r tableservice.ReadRequest) (err er
 			return err
 		}
 	}
+}
+
+// explainOpen returns the error for an offset of a lake that cannot be opened. One that is switched off is dropped with the removed
+// rows that it kept for views, which must learn that those are gone.
+func (h *history) explainOpen(ctx context.Context, offset int64, cause error) error {
+	extent, err := tablethost.ExtentOf(h.host.o.Meta.View(), h.id)
+	if err != nil || offset >= extent.Start || ctx.Err() != nil || laketable.IsStoreFailure(cause) {
+		return cause
+	}
+	return logtablet.OutOfRange(offset, extent.Start, max(extent.Start, extent.Evicted))
 }
 
 // explain returns the error for an offset that the current snapshot cannot give.

@@ -26,6 +26,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/lakestate"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost/hosttest"
 	"github.com/tidemark-io/tidemark/internal/testing/faultstore"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -63,6 +64,8 @@ type rig struct {
 	isClockInDoubt atomic.Bool
 	// hold, unless nil, applies to every bucket.
 	hold atomic.Pointer[kafkalog.Hold]
+	// viewHold does too.
+	viewHold atomic.Pointer[tablethost.ViewHold]
 }
 
 // resetZstd keeps arrow-go from using the channels of one bubble in the next: it makes its shared decoder outside of any, and
@@ -84,6 +87,7 @@ func run(t *testing.T, options protocol.Options, test func(*rig)) {
 		cache := r.newCache()
 		r.node.Lake = cache
 		r.node.Hold = cache.o.Hold
+		r.node.ViewHold = cache.o.ViewHold
 		r.node.Restart()
 		r.host, r.Service = r.start(cache)
 		r.create(options)
@@ -98,6 +102,7 @@ func (r *rig) newCache() *Cache {
 		Location: func() (string, error) { return "s3://bucket/", nil },
 		Policy:   laketable.Policy{SnapshotRetention: freshness, Grace: freshness, SortedFileBytes: 4 << 10, MayExpire: func() bool { return !r.isClockInDoubt.Load() }},
 		Hold:     func(meta.BucketID) kafkalog.Hold { return *cmp.Or(r.hold.Load(), &kafkalog.Hold{}) },
+		ViewHold: func(meta.BucketID) tablethost.ViewHold { return *cmp.Or(r.viewHold.Load(), &tablethost.ViewHold{}) },
 		Now:      func() time.Time { return time.Now().Add(time.Duration(r.clockLead.Load())) },
 		Log:      slog.New(slog.NewTextHandler(r.Output(), nil)),
 	})

@@ -75,6 +75,9 @@ func (r *round) quietTime(began time.Time) (_ time.Duration, isQuiet bool) {
 	if policy := r.host.o.Policy; policy.IsExpiryPaused() || r.lake.IsAhead(policy) { // nothing would wake it when that ends
 		return 0, false
 	}
+	if lacksTrims(r.host.o.Meta.View(), r.table.Table, r.lake) { // nor when the views have passed the rows that it keeps for them
+		return 0, false
+	}
 	if r.table.Options.RetentionMs > 0 {
 		if expiring, failed := r.evicted(); len(expiring)+len(failed) > 0 {
 			return 0, false
