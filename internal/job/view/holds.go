@@ -29,9 +29,10 @@ type sourceReader struct {
 	sources []string
 	// mayKeepExpired says that the view keeps what it has made of expired rows, if its source is a log.
 	mayKeepExpired bool
-	// removedWait is how long the rows that leave a log stay for the view, or 0 if it does not read them.
-	removedWait time.Duration
-	last        checkpoint
+	// readsRemoved says that the view runs, and takes out the rows that leave a log.
+	readsRemoved bool
+	interval     time.Duration
+	last         checkpoint
 }
 
 // NewPositions reads nothing yet.
@@ -79,6 +80,19 @@ const (
 	maxRemovedInterval = time.Hour
 )
 
+// removedWait returns how long the rows that leave a log stay for a view with a checkpoint, or 0 if it needs none.
+func (r *sourceReader) removedWait(c checkpoint) time.Duration {
+	switch {
+	case !r.readsRemoved || c.IsStopped:
+		return 0
+	case r.interval <= maxRemovedInterval:
+		return minRemovedWait + r.interval
+	case !c.IsFilled: // its slices follow each other at once, and each expiry would make it begin again
+		return minRemovedWait
+	}
+	return 0
+}
+
 // OfRemovedRows returns what the views of a log need of the rows that leave one of its buckets. A view that is paused or stopped needs
 // none, and is computed again.
 func (ps *Positions) OfRemovedRows(id meta.BucketID) (hold tablethost.ViewHold) {
@@ -91,7 +105,8 @@ func (ps *Positions) OfRemovedRows(id meta.BucketID) (hold tablethost.ViewHold) 
 	}
 	for _, r := range ps.readers[t.Name] {
 		c := r.checkpoint(state)
-		if r.removedWait == 0 || c.IsStopped || hasEnded(state, r.table) {
+		wait := r.removedWait(c)
+		if wait == 0 || hasEnded(state, r.table) {
 			continue
 		}
 		var from int64 // a view that is being computed from all rows needs whatever is removed meanwhile
@@ -101,7 +116,7 @@ func (ps *Positions) OfRemovedRows(id meta.BucketID) (hold tablethost.ViewHold) 
 		if hold.Wait == 0 || from < hold.From {
 			hold.From = from
 		}
-		hold.Wait = max(hold.Wait, r.removedWait)
+		hold.Wait = max(hold.Wait, wait)
 	}
 	return hold
 }
@@ -157,6 +172,7 @@ func (r *sourceReader) checkpoint(state *meta.State) checkpoint {
 			r.last.Sources = last.Sources
 			r.last.Outlives = last.Outlives
 			r.last.IsStopped = last.IsStopped
+			r.last.IsFilled = last.IsFilled
 		}
 	}
 	return r.last
@@ -176,9 +192,8 @@ func (ps *Positions) refreshLocked() *meta.State {
 			continue
 		}
 		r := &sourceReader{table: id, sources: d.Planned.Sources, mayKeepExpired: !d.DropsExpired && d.Planned.onlyReadsChanges()}
-		if d.takesOutRemoved() && !d.Paused && d.interval() <= maxRemovedInterval {
-			r.removedWait = minRemovedWait + d.interval()
-		}
+		r.readsRemoved = d.takesOutRemoved() && !d.Paused
+		r.interval = d.interval()
 		ps.byTable[id] = r
 		for _, source := range d.Planned.Sources {
 			ps.readers[source] = append(ps.readers[source], r)

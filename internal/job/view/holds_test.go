@@ -86,14 +86,18 @@ func TestOnlyARunningViewThatTakesRemovedRowsOutHoldsThem(t *testing.T) {
 	for name, c := range map[string]struct {
 		level meta.Level
 		edit  func(*definition, *checkpoint)
-		holds bool
+		wait  time.Duration
 	}{
-		"running":            {meta.NewestLevel, func(*definition, *checkpoint) {}, true},
-		"beside 0.11.0":      {meta.LevelRelease0120 - 1, func(*definition, *checkpoint) {}, false},
-		"paused":             {meta.NewestLevel, func(d *definition, _ *checkpoint) { d.Paused = true }, false},
-		"stopped":            {meta.NewestLevel, func(_ *definition, c *checkpoint) { c.IsStopped = true }, false},
-		"keeps expired rows": {meta.NewestLevel, func(d *definition, _ *checkpoint) { d.DropsExpired = false }, false},
-		"once a day":         {meta.NewestLevel, func(d *definition, _ *checkpoint) { d.IntervalMs = 24 * time.Hour.Milliseconds() }, false},
+		"running":            {meta.NewestLevel, func(*definition, *checkpoint) {}, minRemovedWait + defaultInterval},
+		"beside 0.11.0":      {meta.LevelRelease0120 - 1, func(*definition, *checkpoint) {}, 0},
+		"paused":             {meta.NewestLevel, func(d *definition, _ *checkpoint) { d.Paused = true }, 0},
+		"stopped":            {meta.NewestLevel, func(_ *definition, c *checkpoint) { c.IsStopped = true }, 0},
+		"keeps expired rows": {meta.NewestLevel, func(d *definition, _ *checkpoint) { d.DropsExpired = false }, 0},
+		"once a day":         {meta.NewestLevel, func(d *definition, _ *checkpoint) { d.IntervalMs = 24 * time.Hour.Milliseconds() }, 0},
+		"once a day, while it is being filled": {meta.NewestLevel, func(d *definition, c *checkpoint) {
+			d.IntervalMs = 24 * time.Hour.Milliseconds()
+			c.IsFilled = false
+		}, minRemovedWait},
 	} {
 		log := logAtLevel(t, c.level)
 		tables := tablecatalog.New(log, tablecatalog.Options{})
@@ -105,12 +109,13 @@ func TestOnlyARunningViewThatTakesRemovedRowsOutHoldsThem(t *testing.T) {
 		}
 		d := &definition{DropsExpired: true, Planned: planned{ViewPlan: protocol.ViewPlan{Kind: protocol.PlanAdd, Sources: []string{"default.source"}}}}
 		last := checkpoint{Sources: moment{"default.source": {Table: ids[0], Buckets: map[bucket]span{{partition: meta.NoPartition}: {Start: 3, End: 8}}}}}
+		last.IsFilled = true
 		c.edit(d, &last)
 		require.NoError(t, jobrecord.Save(t.Context(), log, tablecatalog.ViewKey(ids[1]), d, nil))
 		require.NoError(t, saveRecord(t.Context(), log, checkpointKey(ids[1]), 0, last))
 		var want tablethost.ViewHold
-		if c.holds {
-			want = tablethost.ViewHold{From: 3, Wait: minRemovedWait + defaultInterval}
+		if c.wait > 0 {
+			want = tablethost.ViewHold{From: 3, Wait: c.wait}
 		}
 		require.Equal(t, want, NewPositions(log).OfRemovedRows(meta.BucketID{Table: ids[0], Partition: meta.NoPartition}), name)
 	}
