@@ -18,6 +18,8 @@ type Retention struct {
 	Bytes int64
 	// CopyAge is Age for the rows that are also stored elsewhere. Only the tablet's owner knows those, so it applies this bound.
 	CopyAge time.Duration
+	// From is an offset below which the tablet's owner has removed the rows already, although they are still stored.
+	From int64
 }
 
 // Retention is checked ten times per retention period, within these bounds.
@@ -98,6 +100,7 @@ func (t *Tablet) RetainFrom(ctx context.Context, offset int64) (err error) {
 // RetentionOffset returns the first offset that the retention keeps.
 func (t *Tablet) RetentionOffset(ctx context.Context, r Retention) (int64, error) {
 	keep, hw := t.LogStart(), t.HighWatermark()
+	keep = max(keep, min(hw, r.From))
 	t.mu.Lock()
 	if r.Bytes > 0 {
 		keep = max(keep, min(hw, t.sizes.keeping(r.Bytes)))
@@ -123,7 +126,7 @@ func (t *Tablet) RetentionOffset(ctx context.Context, r Retention) (int64, error
 		t.mu.Unlock()
 	}
 	if r.HasExpired(oldest.timestamp, now) {
-		return t.searchTimestamp(ctx, now.Add(-r.Age).UnixMilli(), t.LogStart(), t.HighWatermark())
+		return t.searchTimestamp(ctx, now.Add(-r.Age).UnixMilli(), keep, t.HighWatermark())
 	}
 	return keep, nil
 }

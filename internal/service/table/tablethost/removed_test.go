@@ -53,6 +53,24 @@ func TestExpiredRowsAreHiddenAtOnceAndDeletedWhenTheViewsHavePassedThem(t *testi
 	})
 }
 
+func TestRetentionDoesNotSearchAgainForRowsThatWaitForAView(t *testing.T) {
+	run(t, meta.NewestLevel, protocol.Options{RetentionMs: (10 * time.Minute).Milliseconds()}, func(t *testing.T, r *rig) {
+		r.addView()
+		id := meta.BucketID{Table: r.table.ID, Partition: meta.NoPartition}
+		r.write(id)
+		r.Pass(9 * time.Minute)
+		for range 20 {
+			r.write(id)
+		}
+		defer r.hold(id).Release()
+		r.Pass(4 * time.Minute)
+		probes := r.Host.State().Probes
+		r.Pass(4 * time.Minute)
+		require.Equal(t, [2]int64{1, 0}, r.starts(id))
+		require.Equal(t, probes, r.Host.State().Probes)
+	})
+}
+
 func TestAViewThatIsStuckKeepsNoExpiredRowForMoreThanThreeWaits(t *testing.T) {
 	run(t, meta.NewestLevel, protocol.Options{RetentionMs: time.Minute.Milliseconds()}, func(t *testing.T, r *rig) {
 		r.addView()

@@ -57,6 +57,7 @@ func (rt *retainer) retentionOffset(ctx context.Context, id meta.BucketID, log *
 // expire removes the rows of an open bucket that a retention no longer keeps.
 func (rt *retainer) expire(ctx context.Context, id meta.BucketID, b *Bucket, r logtablet.Retention) error {
 	start := rt.firstRetained(id, b.Log)
+	r.From = start // or each check would search again for the end of the rows that wait for views
 	offset, err := rt.retentionOffset(ctx, id, b.Log, r)
 	if err == nil && b.KV != nil && offset > start {
 		offset, err = rt.heldForLake(ctx, id, b.Log, offset)
