@@ -225,7 +225,9 @@ func (t *Tablet) record(b arrowbatch.Batch) error {
 		t.maxTimestamp = h.Timestamp
 		t.sightings = nil
 	}
-	if h.BaseOffset == 0 {
+	if h.BaseOffset == 0 { // so that retention need not read the batch for its time
+		t.oldest.offset = 0
+		t.oldest.end = h.End()
 		t.oldest.timestamp = h.Timestamp
 	}
 	t.sizes.add(h.End(), countedBytes(b))

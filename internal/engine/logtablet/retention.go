@@ -120,13 +120,13 @@ func (t *Tablet) RetentionOffset(ctx context.Context, r Retention) (int64, error
 		if err != nil {
 			return 0, err
 		}
-		oldest.offset, oldest.timestamp = keep, h.Timestamp
+		oldest.offset, oldest.end, oldest.timestamp = keep, h.End(), h.Timestamp
 		t.mu.Lock()
 		t.oldest = oldest
 		t.mu.Unlock()
 	}
 	if r.HasExpired(oldest.timestamp, now) {
-		return t.searchTimestamp(ctx, now.Add(-r.Age).UnixMilli(), keep, t.HighWatermark())
+		return t.searchTimestamp(ctx, now.Add(-r.Age).UnixMilli(), oldest.end, t.HighWatermark())
 	}
 	return keep, nil
 }

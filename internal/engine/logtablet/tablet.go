@@ -83,9 +83,9 @@ type Tablet struct {
 	kafka        *kafkaState      // nil while the log has Arrow batches only
 	maxTimestamp int64
 	sizes        sizes
-	last         *stream.Ack // of the newest batch
-	saved        mark        // where the stored snapshot was taken
-	oldest       struct{ offset, timestamp int64 }
+	last         *stream.Ack                            // of the newest batch
+	saved        mark                                   // where the stored snapshot was taken
+	oldest       struct{ offset, end, timestamp int64 } // end and timestamp are those of the batch that has offset
 	trimmed      trimmed
 	savedTrimmed trimmed   // what the last snapshot tells of it
 	turn         time.Time // from when a paced snapshot may be taken; zero if none is reserved

@@ -53,6 +53,19 @@ func TestExpiredRowsAreHiddenAtOnceAndDeletedWhenTheViewsHavePassedThem(t *testi
 	})
 }
 
+func TestRetentionDoesNotReadTheFirstBatchOfANewLog(t *testing.T) {
+	run(t, meta.NewestLevel, protocol.Options{RetentionMs: (10 * time.Minute).Milliseconds()}, func(t *testing.T, r *rig) {
+		id := meta.BucketID{Table: r.table.ID, Partition: meta.NoPartition}
+		defer r.hold(id).Release()
+		r.write(id)
+		r.Pass(9 * time.Minute)
+		require.Equal(t, [2]int64{0, 0}, r.starts(id))
+		r.Pass(3 * time.Minute)
+		require.Equal(t, [2]int64{1, 1}, r.starts(id))
+		require.Zero(t, r.Host.State().ReadBytes)
+	})
+}
+
 func TestRetentionDoesNotSearchAgainForRowsThatWaitForAView(t *testing.T) {
 	run(t, meta.NewestLevel, protocol.Options{RetentionMs: (10 * time.Minute).Milliseconds()}, func(t *testing.T, r *rig) {
 		r.addView()
