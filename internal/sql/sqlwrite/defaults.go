@@ -115,6 +115,7 @@ func (d declaredDefault) resolve(column arrow.Field, session Session) (arrowcast
 		value.cast = sqlType{}
 	}
 	columns := arrowcast.WithExtensions(arrow.NewSchema([]arrow.Field{column}, nil)).Fields()
+	columns = session.assigned(columns, 0)
 	text, err := newBinder(columns, session.zone(), d.isPostgres).check(value, 0)
 	if err != nil || text == nil {
 		return arrowcast.Default{IsUnsupported: true}, err
