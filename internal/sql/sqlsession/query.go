@@ -20,7 +20,7 @@ import (
 
 // startQuery runs a query up to its first rows. The caller closes them.
 func (c *Session) startQuery(st *statement, values []pgtypes.Value) (*rows, error) {
-	if st.LocksRows && c.tx.kind != untilSync {
+	if st.LockingQueries != nil && c.tx.kind != untilSync {
 		return nil, errRowLocks
 	}
 	r := &rows{call: c.newCall(), memory: Reservation{Budget: c.o.ResultMemory}}

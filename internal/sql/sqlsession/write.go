@@ -51,6 +51,9 @@ func (c *Session) admitWrite(st *statement, isLast bool, write writeFunc) error 
 	if err := c.checkWrite(); err != nil {
 		return err
 	}
+	if c.tx.kind != untilSync && !locksOnlyItsTarget(st.Statement) {
+		return errRowLocks
+	}
 	kind := noWrite
 	if !c.writesAtOnce() {
 		kind = c.temporaryNames().kindOf(st.Statement)

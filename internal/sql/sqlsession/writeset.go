@@ -104,6 +104,18 @@ func (s *writeSet) isNamedIn(t tokens) bool {
 	return s.target.table != "" && slices.Contains(namesRead(t), s.target) && !t.Begins("with") // which may give the name to a subquery
 }
 
+// locksOnlyItsTarget reports whether each FOR UPDATE of a write, if it has any, is on the table whose rows it changes. Only then does the
+// check of those rows at the commit stand in for the locks, so that two clients cannot claim the same job.
+func locksOnlyItsTarget(st *sqlstatement.Statement) bool {
+	for _, query := range st.LockingQueries {
+		isTarget := func(name tableName) bool { return strings.EqualFold(name.table, targetOf(st).table) }
+		if st.Change == "insert" || !slices.ContainsFunc(namesRead(query), isTarget) {
+			return false
+		}
+	}
+	return true
+}
+
 // targetOf returns the one table that a write changes or creates, or else the zero value.
 func targetOf(st *sqlstatement.Statement) (target tableName) {
 	target.schema, target.table = st.Direct.Target()

@@ -2,30 +2,57 @@ package sqlstatement
 
 // withoutRowLocks removes FOR UPDATE and its like from a query or a change of rows, and from their subqueries. Outside a transaction
 // block, such locks would end with the statement, and a change runs again if another has changed its rows meanwhile.
-func withoutRowLocks(t Tokens) (kept Tokens, hadLocks bool) {
+// locking has the query before each such clause, without what that has in parentheses.
+func withoutRowLocks(t Tokens) (kept Tokens, locking []Tokens) {
 	if !t.Begins("select") && !t.Begins("(") && !t.Begins("with") && t.changeVerb() == "" {
-		return t, false
+		return t, nil
 	}
-	// Each open parenthesis tells whether a query begins there. In the others, FOR belongs to a function such as substring.
-	hasQuery := []bool{true}
+	starts := []int{0} // of the statement, and after each open parenthesis
+	lastStart := -1
 	copied := 0 // the tokens of t that were moved to kept, or left out
 	for at := 0; at < len(t); at++ {
 		rest := t[at+1:]
+		start := starts[len(starts)-1]
 		switch {
 		case t[at].Is("("):
-			hasQuery = append(hasQuery, rest.Begins("select") || rest.Begins("with") || rest.Begins("(", "select"))
-		case t[at].Is(")") && len(hasQuery) > 1:
-			hasQuery = hasQuery[:len(hasQuery)-1]
-		case t[at].Is("for") && hasQuery[len(hasQuery)-1] && !t.At(at-1).Is(".") && rest.takeRowLock():
+			starts = append(starts, at+1)
+		case t[at].Is(")") && len(starts) > 1:
+			starts = starts[:len(starts)-1]
+		case t[at].Is("for") && (start == 0 || t[start:].beginsQuery()) && !t.At(at-1).Is(".") && rest.takeRowLock():
+			if start != lastStart { // a query may have several clauses
+				locking = append(locking, t[start:at].outermost())
+			}
+			lastStart = start
 			kept = append(kept, t[copied:at]...)
 			copied = len(t) - len(rest)
 			at = copied - 1
 		}
 	}
 	if copied == 0 {
-		return t, false
+		return t, nil
 	}
-	return append(kept, t[copied:]...), true
+	return append(kept, t[copied:]...), locking
+}
+
+// beginsQuery takes what follows an open parenthesis. In other parentheses, FOR belongs to a function such as substring.
+func (t Tokens) beginsQuery() bool {
+	return t.Begins("select") || t.Begins("with") || t.Begins("(", "select")
+}
+
+// outermost returns the tokens outside parentheses.
+func (t Tokens) outermost() (outside Tokens) {
+	depth := 0
+	for _, each := range t {
+		switch {
+		case each.Is("("):
+			depth++
+		case each.Is(")"):
+			depth--
+		case depth == 0:
+			outside = append(outside, each)
+		}
+	}
+	return outside
 }
 
 // takeRowLock removes what follows FOR, if that is a locking clause.

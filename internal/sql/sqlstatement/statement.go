@@ -38,9 +38,9 @@ type Statement struct {
 
 	// The other fields are set only in PostgreSQL's dialect.
 
-	// Tokens lacks FOR UPDATE and its like. LocksRows says that the query had such a clause.
-	Tokens    Tokens
-	LocksRows bool
+	// Tokens lacks FOR UPDATE and its like. LockingQueries has each query that had such a clause, without its parts in parentheses.
+	Tokens         Tokens
+	LockingQueries []Tokens
 	// Verb is the first word, in lower case.
 	Verb string
 	// Writes says that it may change a table, and Returns that it is a write with RETURNING.
@@ -93,9 +93,9 @@ func parseTokens(text string, dialect Dialect) (*Statement, error) {
 			t, text = rewritten, rewritten.Written()
 		}
 	}
-	t, locksRows := withoutRowLocks(t)
+	t, locking := withoutRowLocks(t)
 	s := Subquery(t)
-	s.LocksRows = locksRows
+	s.LockingQueries = locking
 	if s.Writes || slices.Contains(definitionVerbs, s.Verb) {
 		s.Direct = sqlwrite.Parse(text, true)
 	}

@@ -226,6 +226,34 @@ class Declared(unittest.TestCase):
         self.same("select * from prices order by id", "create table unscaled (n numeric)")
         self.assertEqual(outcome(self.ours, "insert into unscaled values (0.0000000001)"), "22003")  # which PostgreSQL would keep
 
+    def test_a_default_is_rounded_for_a_declared_scale(self) -> None:
+        self.same("create table fees (id int, a numeric(9, 2) default 1.005, b numeric(4, 1) default '-0.25')", "insert into fees (id) values (1)")
+        self.same("alter table fees add c numeric(3) default 2.5", "alter table fees alter a set default 0.999", "insert into fees (id) select 2")
+        self.same("select * from fees order by id")
+
+    def test_two_transactions_never_commit_the_same_job(self) -> None:
+        self.ours.execute("create table claims (job int)")
+        self.ours.execute("insert into claims values (null)")
+        other = connect(self.port)
+        for queue, key in ("keyed_queue", "primary key"), ("log_queue", ""):
+            self.ours.execute(f"create table {queue} (id int {key}, state text)".encode())
+            self.ours.execute(f"insert into {queue} values (1, 'new'), (2, 'new'), (3, 'new')".encode())
+            first = f"select id from {queue} where state = 'new' order by id limit 1 for update skip locked"
+            claims = [
+                f"update {queue} set state = 'taken' where id = ({first}) returning id",
+                f"with next as ({first}) update {queue} q set state = 'taken' from next where q.id = next.id returning q.id",
+                f"delete from {queue} where id = ({first}) returning id",
+            ]
+            for job, claim in enumerate(claims, 1):
+                for db in self.ours, other:
+                    db.execute("begin")
+                    self.assertEqual(outcome(db, claim), [(job,)])
+                self.assertEqual([outcome(db, "commit") for db in (self.ours, other)], [None, NOT_SERIALIZABLE])
+            for unchecked in f"insert into claims {first}", f"update claims set job = ({first})":  # no commit would notice the other client
+                self.ours.execute("begin")
+                self.refused(unchecked)
+                self.ours.execute("rollback")
+
     def test_zero_and_negative_zero_stay_apart(self) -> None:
         self.same("create table zeros (id int primary key, a float8, b float8, c real[], d real[])", "insert into zeros (id) values (1), (2)")
         for statement in (
