@@ -90,6 +90,17 @@ NUMBERS = [
     "select id from s.money where bare::text = '42' or cast(bare as varchar) = '100' order by id",
     "select (bare * fixed)::text as a, (bare + fixed)::text as b, (id::float8 / 2)::numeric::text as c from s.money where id <> 2 order by id",
     "select sum(bare)::text as a, max(bare)::text as b from s.money",
+    "select array_to_string(array_agg(bare order by id), ',') as a, array_agg(bare order by id)::text as b from s.money",
+    "select (fixed / 1000)::numeric(3, 3)::text as a, (-0.5)::numeric(2, 2) || 'x' as b from s.money where id = 2",
+    """select j ->> 'f' as f, j ->> 'b' as b, j ->> 'n' as n, j -> 'd' ->> 'ether' as e, j ->> 'p' as p, j -> 'l' ->> 0 as l, j ->> 'x' as x, j ->> 'c' as c,
+        j ->> 'r' as r, j ->> 'z' as z from (select id, json_build_object('f', fixed, 'b', bare, 'n', nine, 'd', doc, 'p', doc -> 'price', 'l', array[fixed],
+        'x', id::float8, 'c', (id::float8 / 2)::numeric, 'r', round(fixed / 5, 3), 'z', 0.5::numeric(2, 2)) as j from s.money) x order by id""",
+    "select j ->> 'price' as p, j ->> 'ether' as e, j ->> 'x' as x from (select id, doc::jsonb || '{\"x\": 1.10}' as j from s.money) x order by id",
+    "select ('[1.10]'::jsonb || (doc -> 'price')) ->> 1 as a, to_json(fixed)::text as b, to_json(doc) ->> 'price' as c from s.money order by id",
+    "select j ->> 'fixed' as f, j ->> 'fine' as b, j ->> 'nine' as n, j -> 'doc' ->> 'price' as p from (select id, row_to_json(m) as j from s.money m) x order by id",
+    """select json_agg(fixed order by id) ->> 0 as a, jsonb_agg(doc order by id) -> 0 ->> 'price' as b, json_agg(m order by id) -> 1 ->> 'bare' as c,
+        json_agg(json_build_object('f', fixed) order by id) -> 0 ->> 'f' as d, json_build_object('s', sum(fixed)) ->> 's' as e from s.money m""",
+    "select jsonb_build_object('f', fixed) ->> 'f' as f, count(*) as c from s.money group by jsonb_build_object('f', fixed) ->> 'f' order by 1",
 ]
 OTHERS = [
     "select id from s.t where email ~ '^a' or email !~ 'O' or email similar to 'cy%' or email not like '%\\@X%' order by id",

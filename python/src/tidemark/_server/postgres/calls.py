@@ -8,6 +8,7 @@ from tidemark._engine.syntax.tree import Tree, constant_text, is_untyped
 
 from . import functions
 from .constants import constant
+from .corrections import keep_written
 from .dialect import reads_catalog
 from .functions import unsupported
 from .session import Session
@@ -75,7 +76,7 @@ def supply_functions(tree: Tree, session: Session) -> None:
             case "json_agg" | "jsonb_agg", [_]:  # DuckDB's json_group_array takes no ORDER BY, FILTER or OVER
                 tree.rename(node, "list")
                 tree.replace(node, "to_json($1)", node)
-                session.supplied.append(("to_json", node.arguments))
+                keep_written(node)
             case "json_build_object" | "jsonb_build_object", _:
                 tree.rename(node, "json_object")
 

@@ -17,7 +17,7 @@ SMALL_INTEGERS = {"TINYINT", "SMALLINT", "INTEGER", "UTINYINT", "USMALLINT"}
 INTEGERS = {*SMALL_INTEGERS, "UINTEGER", "BIGINT"}
 WHOLE_NUMBERS = {*INTEGERS, "UBIGINT", "HUGEINT"}
 DECIMAL = re.compile(r"DECIMAL\((\d+), ?(\d+)\)")
-_NUMERIC_SCALE = 18  # of a float or text that is cast to numeric
+NUMERIC_SCALE = 18  # of a float or text that is cast to numeric
 _MAKES_FLOATS = re.compile(r"date_part|extract|float[48]?|double|real|floor|ceil(ing)?|round|trunc|sign|pow(er)?|percentile_cont")
 
 
@@ -47,7 +47,7 @@ def cast_numerics(tree: Tree, session: Session) -> None:
         elif given == TEXT and (exact := exact_number(value.text or "")):
             template = exact
         elif brackets or node["try_cast"] or given == "BOOLEAN":
-            template = f"{verb_of(node)}($1 AS DECIMAL({MAX_DIGITS}, {_NUMERIC_SCALE}){brackets})"
+            template = f"{verb_of(node)}($1 AS DECIMAL({MAX_DIGITS}, {NUMERIC_SCALE}){brackets})"
         else:
             is_rounded = any(each.function in ("round", "trunc") for each in tree.ancestors(node))
             template = _as_numeric(given, is_rounded)
@@ -57,13 +57,13 @@ def cast_numerics(tree: Tree, session: Session) -> None:
 def _as_numeric(given: str, is_rounded: bool) -> str:
     """Casts a float with as many digits as PostgreSQL keeps, or text."""
     text = {"DOUBLE": "printf('%.15g', $1)", "FLOAT": "printf('%.6g', $1)"}.get(given, "CAST($1 AS VARCHAR)")
-    cast = f"CAST({text} AS DECIMAL({MAX_DIGITS}, {_NUMERIC_SCALE}))"
+    cast = f"CAST({text} AS DECIMAL({MAX_DIGITS}, {NUMERIC_SCALE}))"
     if is_rounded:
         return cast
-    is_cut = rf"regexp_matches({text}, '\.\d{{{_NUMERIC_SCALE}}}\d*[1-9]')"
+    is_cut = rf"regexp_matches({text}, '\.\d{{{NUMERIC_SCALE}}}\d*[1-9]')"
     is_cut += f" OR CAST(CAST({cast} AS VARCHAR) AS DOUBLE) <> CAST({text} AS DOUBLE)"
     reason = (
-        f"'numeric has {_NUMERIC_SCALE} decimals here, too few for ' || {text} || '; round it, or write numeric(P, S)'"
+        f"'numeric has {NUMERIC_SCALE} decimals here, too few for ' || {text} || '; round it, or write numeric(P, S)'"
     )
     return f"CASE WHEN {is_cut} THEN error({reason}) ELSE {cast} END"
 

@@ -12,9 +12,10 @@ from .arrays import print_arrays, unnest_together
 from .calls import bin_times, expand_series, match_patterns, subtract_instants, supply_functions
 from .corrections import mark_written
 from .dialect import resolve_catalog
-from .digits import keep_json_digits, print_unscaled
+from .digits import keep_json_digits, print_unscaled, print_unscaled_elements
 from .integers import divide_integers, refuse_zero_divisors
 from .jsonb import contain_json, index_scalars, read_json
+from .jsonvalues import keep_json_values
 from .literals import read_arrays_and_bytes, type_constants
 from .names import name_columns
 from .numbers import cast_floats, cast_numerics, print_floats
@@ -54,7 +55,8 @@ _NEEDS: dict[Pass, list[Pass]] = {
     bin_times: [read_json, compare_rows, match_patterns, supply_functions, expand_series, cast_floats],
     # DuckDB tells types only of a query that is valid for it. So a pass that calls Tree.types comes after this one.
     contain_json: [bin_times],
-    print_arrays: [contain_json],
+    print_unscaled_elements: [contain_json],
+    print_arrays: [print_unscaled_elements],
     warn_of_stored_quotients: [supply_functions],  # which makes a cast of to_char
     warn_of_retyped_columns: [bind_parameters],
     # These need not look at the casts that are added from here on.
@@ -69,7 +71,8 @@ _NEEDS: dict[Pass, list[Pass]] = {
     subtract_instants: [correct_typed_calls],  # which makes instants of some dates
     compare_text_types: [subtract_instants],
     refuse_zero_divisors: [compare_text_types],  # which puts operands in two places
-    keep_json_digits: [refuse_zero_divisors],  # it hides the operators of JSON from the others
+    keep_json_values: [refuse_zero_divisors],
+    keep_json_digits: [keep_json_values],  # it hides the operators of JSON from the others
     place_nulls: [keep_json_digits],  # it is the last, because the session keeps some of the nodes
 }
 _ORDER = list(TopologicalSorter(_NEEDS).static_order())

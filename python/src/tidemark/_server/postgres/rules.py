@@ -16,7 +16,7 @@ from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, detailed_type_name, is_untyped, type_of_cast
 from tidemark._server.formulas import Formula
 
-from . import regexps, texts, times
+from . import digits, regexps, texts, times
 from .constants import constant
 from .corrections import Call, Rule, is_written, whole_number, written_calls
 from .numbers import DECIMAL, SMALL_INTEGERS, WHOLE_NUMBERS
@@ -103,7 +103,9 @@ def _concatenate(call: Call) -> None:
     if "JSON" in kinds and all(kind == "JSON" or _is_json(call.text(at)) for at, kind in enumerate(call.types)):
         for at in (at for at, kind in enumerate(call.types) if kind != "JSON"):
             call.convert(at, "CAST($1 AS JSON)")
-        call.replace(_MERGED)
+        for at in range(len(call.operands)) if call.session.corrects_digits else ():
+            call.convert(at, digits.PROTECTED_JSON)
+        call.replace(digits.restored(_MERGED) if call.session.corrects_digits else _MERGED)
         call.result_type = "JSON"
     elif all(kind.endswith("]") or kind == UNTYPED for kind in kinds) and kinds != {UNTYPED}:
         call.replace(_JOINED)
