@@ -148,7 +148,8 @@ class ChangedSources(unittest.TestCase):
 
     def test_totals_of_expired_rows_go_to_the_right_columns_or_nowhere(self) -> None:
         query = "select sum(amount) as total, sum(n) + 1 as more from s.t"
-        self.assertEqual(former_columns(program(query, pa.int32()), program(query, pa.int64())), {"total": "_sum", "_sum": "_sum2"})
+        renamed = {"total": "_sum", "_sum": "_sum2", "_count": "_count", "_count2": "_count2"}
+        self.assertEqual(former_columns(program(query, pa.int32()), program(query, pa.int64())), renamed)
         for query in "select sum(amount / 2) as halves from s.t", "select amount / 2 as half from s.t":
             self.assertIsNotNone(former_columns(program(query, pa.int32()), program(query, pa.int64())))
             self.assertIsNone(former_columns(program(query, pa.int32()), program(query, MONEY)))
