@@ -79,7 +79,7 @@ func Deletion(name string) Action {
 
 // FailingIngestion is the action with which a preview names an ingestion that would lose its topic or table.
 func FailingIngestion(name string) Action {
-	return Action{Name: name, Done: "would have failed", Text: "ingestion " + name + " would fail"}
+	return Action{Name: name, Done: "would have failed", Text: "ingestion " + name + " would stop"}
 }
 
 // Warnf prints a warning on standard error.

@@ -171,7 +171,8 @@ class WarningsTest(ServerTest):
     def test_the_table_of_a_failing_ingestion_can_be_changed_and_purged(self) -> None:
         name = self.name
         shell(f"""tidemark topic create {name}; printf '{{"id": 1, "n": 1}}\\n{{"id": 2, "n": 2}}' | tidemark produce {name}
-            tidemark ingest create {name} --primary-key id --wait; tidemark topic delete {name}; tidemark topic create {name}
+            tidemark ingest create {name} --primary-key id --wait; tidemark ingest pause {name}
+            echo '{{"id": 3}}' | tidemark produce {name}; tidemark topic delete {name}; tidemark ingest resume {name}
             ! tidemark ingest describe {name} --wait""")
         self.assertRaises(tidemark.OutdatedError, self.db.sql, f"from {name}")
         self.db.sql(f"update {name} set n = 3 where n = 1")

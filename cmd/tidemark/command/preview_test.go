@@ -17,9 +17,9 @@ func TestADryRunNamesTheOldTablesAndTheIngestionsThatItWouldAffect(t *testing.T)
 	done(t, `{"id":1}`, "produce", "events", "-s", s.kafka)
 	s.run("ingest create i --topic events --table t --wait", "")
 	s.run("table rebuild t --buckets 2", "")
-	require.Regexp(t, `^would drop t: 1 row.*\nwould drop t__old_\d+: .*\ningestion i would fail\n$`, s.run("table drop t --dry-run", ""))
+	require.Regexp(t, `^would drop t: 1 row.*\nwould drop t__old_\d+: .*\ningestion i would stop\n$`, s.run("table drop t --dry-run", ""))
 	require.Contains(t, s.run("table purge t", ""), "the old table t__old_")
-	require.Contains(t, done(t, "", "topic", "delete", "events", "--dry-run", "-s", s.kafka), "\ningestion i would fail\n")
+	require.Contains(t, done(t, "", "topic", "delete", "events", "--dry-run", "-s", s.kafka), "\ningestion i would stop\n")
 }
 
 func TestADryRunIsRefusedToWhoeverMayNotDelete(t *testing.T) {

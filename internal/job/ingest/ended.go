@@ -70,20 +70,19 @@ func (s *Service) noteEnds(ctx context.Context, known *definition) error {
 	})
 }
 
-// mayHaveEnded is false if a new topic has the name, since the table then lacks its records.
-func (d *definition) mayHaveEnded(view *meta.State) bool {
+// hasEnded is false if a new topic has the name, since the table then lacks that one's records.
+func (ps *progresses) hasEnded(d *definition) bool {
+	_, isNameUsed := ps.o.Meta.View().Topic(d.Topic)
+	return !isNameUsed && ps.isComplete(d)
+}
+
+// isComplete reports whether the table has every record of its deleted topic. That is true also during a pause or a replay.
+func (ps *progresses) isComplete(d *definition) bool {
 	if len(d.TopicEnds) == 0 || len(d.Lost) > 0 || d.pendingRestart() != nil {
 		return false
 	}
-	_, exists := view.TopicByID(d.TopicID)
-	_, isNameUsed := view.Topic(d.Topic)
-	return !exists && !isNameUsed
-}
-
-// hasEnded reports whether the table has every record that the topic ever had. That is true also during a pause or a replay.
-func (ps *progresses) hasEnded(d *definition) bool {
 	view := ps.o.Meta.View()
-	if !d.mayHaveEnded(view) {
+	if _, exists := view.TopicByID(d.TopicID); exists {
 		return false
 	}
 	var p progress

@@ -24,7 +24,7 @@ func (in input) topic() (*meta.Topic, error) {
 	if topic, ok := in.worker.o.Meta.View().TopicByID(in.worker.def.TopicID); ok {
 		return topic, nil
 	}
-	return nil, tablejob.Lasting(fmt.Errorf("topic %q was deleted; once it exists again, %s", in.worker.def.Topic, in.worker.def.restartHint()))
+	return nil, tablejob.Lasting(fmt.Errorf("topic %q was deleted; with a new topic of that name, %s", in.worker.def.Topic, in.worker.def.restartHint()))
 }
 
 func (in input) bucket(partition int32) protocol.Bucket {

@@ -165,7 +165,8 @@ func (f *feed) delays() []tableservice.Problem {
 		p = tableservice.Problem{Message: fmt.Sprintf(format, f.table.Name, "its ingestion", d.Name, "paused", "ingest"), MayKnow: f.isVisible}
 	case isFailing || !f.hasOwner || len(d.Lost) > 0:
 		p = tableservice.Problem{Message: fmt.Sprintf(format, f.table.Name, "its ingestion", d.Name, "failing", "ingest"), MayKnow: f.isVisible}
-		if needsPerson || len(d.Lost) > 0 {
+		// A connected producer can create a deleted topic again. That makes no row of a complete table wrong.
+		if (needsPerson || len(d.Lost) > 0) && !f.reads.progresses.isComplete(d) {
 			p.Pause = "tidemark ingest pause " + d.Name
 		}
 	case f.pausedMirror != "":

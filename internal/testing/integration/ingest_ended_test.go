@@ -25,6 +25,11 @@ func TestIngest_AnIngestionThatHadCaughtUpEndsWithItsTopic(t *testing.T) {
 		r.stopped(protocol.IngestionEnded, "")
 		require.Empty(t, r.warnings())
 		require.Len(t, r.read("rows"), 2)
+
+		r.must(r.admin.CreateTopic(r.ctx, 1, 1, nil, "t"))
+		r.stopped(protocol.IngestionFailing, "was deleted")
+		require.Len(t, r.read("rows"), 2, "a new topic of that name makes no row wrong")
+		require.NotEmpty(t, r.warnings())
 	})
 }
 

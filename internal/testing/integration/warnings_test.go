@@ -234,11 +234,10 @@ func TestWarnings_EveryWayOfReadingFailsWhileAnIngestionNeedsAPerson(t *testing.
 		}
 		expect(false) // a rejected record stops no reader
 
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		r.produce(0, `{"id": 2}`)
 		r.must(r.admin.DeleteTopic(r.ctx, "t"))
-		r.stopped(protocol.IngestionEnded, "")
-		expect(false) // the table has all its records
-
-		r.must(r.admin.CreateTopic(r.ctx, 1, 1, nil, "t"))
+		r.resume(protocol.ResumeIngestion{})
 		r.stopped(protocol.IngestionFailing, "was deleted")
 		expect(true)
 		r.must(r.tables.Count(r.ctx, "rows_errors", ""))
