@@ -83,7 +83,9 @@ class _Protection:
     def _field(self, sources: Sequence[Source], name: str) -> list[Source]:
         """Returns the sources of a field, if some values are whole rows of a part of FROM."""
         found: list[Source] = []
-        for row in (each for each in self._lineage.origins(sources) if isinstance(each, Node) and each.column):
+        for row in self._lineage.origins(sources):
+            if not isinstance(row, Node) or not row.column:
+                continue
             queries = (each for each in self._tree.ancestors(row) if each.type == "SELECT_NODE")
             item = next((item for query in queries for item in query.from_table.joined()[0] if alias_of(item) == row.column.lower()), None)
             found += [source for each in (self._lineage.outputs(item) if item else ()) if each.name == name.lower() for source in each.sources]
