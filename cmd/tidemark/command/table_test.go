@@ -93,7 +93,7 @@ func TestTableIsCreatedFromAFileAndReadInRanges(t *testing.T) {
 	s.follows("read t --from -1", "id,zip\n3,\n", func() { s.run("write t", `{"ID":4}`) }, "4,\n")
 }
 
-func TestABadValueStoresNothingOfFilesAndTheEarlierRowsOfALongPipe(t *testing.T) {
+func TestABadValueStoresNothingOfFilesOrOfALongPipe(t *testing.T) {
 	s := newTableShell(t)
 	s.run("table create t --schema n:int32,k:string --buckets 3 --bucket-key k", "")
 	path := filepath.Join(t.TempDir(), "first.csv")
@@ -101,8 +101,8 @@ func TestABadValueStoresNothingOfFilesAndTheEarlierRowsOfALongPipe(t *testing.T)
 	s.fails("write t "+path+" -", "n,other\n1,2\n", ExitFailed, "--ignore-extra\n0 rows stored")
 	s.fails("write t "+path+" -", "k,n\nd,4\ne,five\nf,6\n", ExitFailed, "line 3, column \"n\": \"five\" is not a valid int32\n0 rows stored")
 	long := strings.Repeat("d", 1000) + ",4\n"
-	s.fails("write t "+path+" -", "k,n\n"+strings.Repeat(long, 5000)+"e,five\nf,6\n", ExitFailed, "valid int32\n125,000 rows stored")
-	require.Equal(t, 125_000, strings.Count(s.run("read t --format jsonl", ""), "\n"))
+	s.fails("write t "+path+" -", "k,n\n"+strings.Repeat(long, 5000)+"e,five\nf,6\n", ExitFailed, "valid int32\n0 rows stored")
+	require.Empty(t, s.run("read t --format jsonl", ""))
 	s.fails("write t --create --primary-key k", "", ExitFailed, "exists with --primary-key")
 	s.fails("write t --buckets 2", "", ExitUsage, "needs --create")
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/kvtablet"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
@@ -36,7 +37,8 @@ func TestKeysAndValuesMatchTheGoldenFile(t *testing.T) {
 		Predecessors: []protocol.Predecessor{{ID: 5, SwappedMs: 500, Renamed: map[string]string{"a": "b"}, Source: 9}},
 	}
 	var change tablecatalog.Change
-	change.Set(&tablecatalog.Table{Table: &meta.Table{ID: r.Table}, Options: protocol.Options{Buckets: 1}}, r.oldName(), lifecycle)
+	table := &tablecatalog.Table{Table: &meta.Table{ID: r.Table}, Options: protocol.Options{Buckets: 1}, Versions: []arrowcast.Version{{}}}
+	change.Set(table, r.oldName(), lifecycle)
 
 	got := fmt.Appendf(nil, "%s %s\n", recordKey(r.Table), jobrecord.Encode(r))
 	got = fmt.Appendf(got, "%s %s\n", r.statusKey(), jobrecord.Encode(status{Attempt: 2, Done: 3, Total: 4, Waiting: "a reason"}))

@@ -167,8 +167,8 @@ func TestPostgres_PgxCopiesRowsInTheBinaryFormat(t *testing.T) {
 		return err
 	}
 	at := time.Date(1969, 7, 20, 20, 17, 40, 5000, time.UTC)
-	require.NoError(t, load([]any{-1, 19.9, at, []string{"a,b", ""}, map[string]int{"a": 1}}, []any{2, nil, nil, nil, nil}))
-	require.Regexp(t, `row 1: the value "1.005" does not fit column "price".* No row was stored`, load([]any{3, 1.005, nil, nil, nil}))
+	require.NoError(t, load([]any{-1, 19.895, at, []string{"a,b", ""}, map[string]int{"a": 1}}, []any{2, nil, nil, nil, nil}))
+	require.Regexp(t, `row 1: .* does not fit column "price".* No row was stored`, load([]any{3, 12345678.5, nil, nil, nil}))
 	var printed strings.Builder
 	_, err := f.db.PgConn().CopyTo(f.ctx, &printed, "copy fares to stdout")
 	require.NoError(t, err)
