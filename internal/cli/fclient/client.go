@@ -79,7 +79,7 @@ func (f *Flags) connect(c *cobra.Command) (*tableclient.Client, error) {
 	}
 	address, settings, err := f.find(ctx, *settings)
 	if err != nil {
-		return nil, fmt.Errorf("%w\nTo name the Flight listener yourself, use --flight HOST:PORT or "+variable+".", err)
+		return nil, fmt.Errorf("%w\nTo name the Flight listener yourself, use --flight HOST:PORT or %s", err, variable)
 	}
 	return dial(ctx, address, settings)
 }

@@ -57,7 +57,7 @@ func (f *Flags) Client(c *cobra.Command, server *kclient.Flags) (*registryclient
 	return find(c.Context(), server)
 }
 
-const remedy = "%w\nTo name the schema registry yourself, use --registry URL or " + urlVariable + "."
+const remedy = "%w\nTo name the schema registry yourself, use --registry URL or " + urlVariable
 
 // find asks a server for its registry.
 func find(ctx context.Context, server *kclient.Flags) (*registryclient.Client, error) {

@@ -138,7 +138,8 @@ func (c *Session) readAtSnapshot(ctx context.Context, t tokens, names []tableNam
 	for _, name := range slices.DeleteFunc(tables, c.readsNewestRows) {
 		_, table := protocol.SplitName(name)
 		reads.tables[strings.ToLower(table)] = true
-		at, isKnown := tableservice.TableAt{}, true
+		var at tableservice.TableAt
+		isKnown := true
 		if isLenient {
 			at, isKnown = reads.snapshot.AtIfPossible(ctx, name)
 		} else if at, err = retainedAt(ctx, reads.snapshot, name); err != nil {
