@@ -149,6 +149,8 @@ func requireAnswers(t *testing.T, released, now string) {
 		"column_name:25(", "column_name:19(", "matviewname:25(", "matviewname:19(", "data_type:25(", "data_type:1043(", "is_nullable:25(", "is_nullable:1043(",
 		// Up to 0.10.0, there was no UPDATE.
 		"count = 0\nerror 0A000", "count = 0\nUPDATE 3",
+		// Up to 0.11.0, a transaction block refused a write.
+		"BEGIN\nerror 25001\n> select 1\nerror 25P02\n", "BEGIN\nINSERT 0 1\n> select 1\n?column?:23(-1) SELECT 1\n\"1\" \n",
 	)
 	require.Equal(t, corrected.Replace(released), now)
 	for _, want := range []string{
