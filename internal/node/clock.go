@@ -79,6 +79,9 @@ func (h retentionHolds) OfPartition(topic [16]byte, index int32) kafkalog.Hold {
 }
 
 func (h retentionHolds) OfBucket(id meta.BucketID) kafkalog.Hold {
+	if h.jobs.IsBeingVerified(id.Table, h.clock.Now()) {
+		return kafkalog.Hold{Bytes: math.MaxInt64, IgnoresSize: true}
+	}
 	return h.orAll(h.jobs.OfBucket(id))
 }
 

@@ -1,8 +1,10 @@
 """Views on a real server: what happens to them when their sources, their definitions and the server change."""
 
 import datetime as dt
+import itertools
 import json
 import subprocess
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -61,6 +63,32 @@ class ViewTest(ServerTest):
             with self.subTest(query):
                 self.assertEqual([",".join(map(str, row)) for row in self.db.sql(self.named(query)).fetchall()], lines)
                 self.assertEqual(self.run_command(f'sql "{query}" --format csv').split()[1:], lines)
+
+    def test_verify_checks_views_whose_rows_expire_all_the_time(self) -> None:
+        second = dt.timedelta(seconds=1)
+        self.orders(buckets=3, retention=second)
+        self.db.create_table(self.named("@.latest"), ORDERS, primary_key="id", retention=second)
+        self.create("@.totals", TOTALS)
+        self.create("@.large", "select * from @.totals where total > 5")
+        self.create("@.median", "select median(o.total) as total, max(l.total) as latest from @.orders o, @.latest l")
+        is_done = threading.Event()
+
+        def write() -> None:
+            for total in itertools.takewhile(lambda _: not is_done.wait(0.05), itertools.count()):
+                self.write(*((row, "Oslo", total) for row in range(3)))
+                self.db.write(self.named("@.latest"), pa.Table.from_pylist([{"id": 1, "total": total}], ORDERS))
+
+        with ThreadPoolExecutor() as pool:
+            writer = pool.submit(write)
+            try:
+                while not self.db.sql(self.named("select min(total) > 0 from @.orders")).fetchall()[0][0] and not writer.done():
+                    time.sleep(0.1)
+                for name in ["@.large", "@.median"] * 2:
+                    verified = self.db.views.verify(self.named(name))
+                    self.assertEqual((verified.missing, verified.extra, verified.unchecked), (0, 0, ""), name)
+            finally:
+                is_done.set()
+            writer.result()
 
     def test_a_star_keeps_a_hidden_key_that_is_made_of_groups(self) -> None:
         self.orders(retention=dt.timedelta(days=400))

@@ -192,7 +192,7 @@ func newViewVerify(server *fclient.Flags) *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify NAME", Short: "Compare every row of a view with its query", Args: cli.Exactly("NAME"),
 		Long: `Run a view's whole query on its sources as they were at its last round, and compare the result with the view at that time.
-Writes and rounds go on meanwhile. The command shows the first rows that differ, and then exits with 1. It also exits with 1
+Writes and rounds go on meanwhile, but retention may wait. The command shows the first rows that differ, and then exits with 1. It also exits with 1
 if the view is paused or stopped, and lacks changes of its sources.`,
 		Example: "  tidemark view verify shop.sales",
 	}

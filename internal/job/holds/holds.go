@@ -11,6 +11,7 @@ package holds
 import (
 	"cmp"
 	"math"
+	"time"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
@@ -66,6 +67,11 @@ func (h *Holds) OfBucket(id meta.BucketID) kafkalog.Hold { return h.onBucket(id)
 
 // OfRemovedRows returns what views need of the rows that leave a bucket of a log.
 func (h *Holds) OfRemovedRows(id meta.BucketID) tablethost.ViewHold { return h.views.OfRemovedRows(id) }
+
+// IsBeingVerified reports whether the verification of a view has suspended a table's retention. That is brief, so [Guard] ignores it.
+func (h *Holds) IsBeingVerified(id meta.TableID, now time.Time) bool {
+	return view.IsHeldForVerification(h.log.View(), id, now)
+}
 
 // KeepsReplaced reports whether a job still needs a table that a rebuild has replaced. Jobs go through such tables in their order, so
 // one that is behind needs all later ones too, even if they are empty.

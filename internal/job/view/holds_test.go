@@ -120,3 +120,35 @@ func TestOnlyARunningViewThatTakesRemovedRowsOutHoldsThem(t *testing.T) {
 		require.Equal(t, want, NewPositions(log).OfRemovedRows(meta.BucketID{Table: ids[0], Partition: meta.NoPartition}), name)
 	}
 }
+
+func TestAVerificationSuspendsRetentionUntilItEndsOrItsLeaseRunsOut(t *testing.T) {
+	log := logAtLevel(t, meta.NewestLevel)
+	tables := tablecatalog.New(log, tablecatalog.Options{})
+	var ids []meta.TableID
+	for _, name := range []string{"default.view", "default.inner", "default.source", "default.other"} {
+		created, err := tables.Create(t.Context(), name, arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil), protocol.Options{})
+		require.NoError(t, err)
+		ids = append(ids, created.ID)
+	}
+	for i, source := range []string{"default.inner", "default.source"} {
+		d := &definition{}
+		d.Planned.Sources = []string{source}
+		require.NoError(t, jobrecord.Save(t.Context(), log, tablecatalog.ViewKey(ids[i]), d, nil))
+	}
+	now := time.Now()
+	o := &Options{Meta: log, Catalog: tables, Now: func() time.Time { return now }}
+	heldAt := func(at time.Time) (held []meta.TableID) {
+		for _, id := range ids {
+			if IsHeldForVerification(log.View(), id, at) {
+				held = append(held, id)
+			}
+		}
+		return held
+	}
+	v := &Verifier{o: o, definitions: &definitions{o: o}}
+	require.NoError(t, v.whileHeld(t.Context(), ids[0], "default.view", func() {
+		require.Equal(t, ids[:3], heldAt(now))
+		require.Empty(t, heldAt(now.Add(verifyLease)))
+	}))
+	require.Empty(t, heldAt(now))
+}

@@ -21,6 +21,7 @@ import (
 //	tables/views/TABLE   the definition, saved in the object store before a change is acknowledged
 //	views/TABLE          the checkpoint
 //	view-requests/TABLE  the latest request, if the view reaches a table by several ways
+//	view-holds/TABLE     the tables whose retention a verification has suspended
 //	view-pages/KEY/HASH  offsets that belong to the checkpoint or request with the key KEY
 //	sources/SOURCE       empty; while it exists, the table takes the rows of rounds
 

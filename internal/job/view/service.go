@@ -68,7 +68,7 @@ func New(options Options) *Service {
 	s.Reads = &Reads{o: o, definitions: s.definitions, observer: s.observer, host: s.Host}
 	s.Dependents = &Dependents{o: o, definitions: s.definitions, observer: s.observer, waits: s.waits, positions: NewPositions(o.Meta)}
 	s.Relations = &Relations{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql, waits: s.waits, dependents: s.Dependents}
-	s.verifier = &Verifier{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql}
+	s.verifier = &Verifier{o: o, definitions: s.definitions, observer: s.observer, sql: s.sql, waits: s.waits}
 	s.lifecycle = s.newLifecycle()
 	o.Rebuilds.AddFiller(rebuild.View, s.Refills)
 	o.Rebuilds.SetDifferenceReader(s.Refills.differenceNeeds)

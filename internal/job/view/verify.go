@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -18,12 +19,62 @@ type Verifier struct {
 	definitions *definitions
 	observer    *observer
 	sql         *sqlWorkers
+	waits       *waits
+}
+
+// heldTries allows for the trims that were under way when retention was suspended.
+const heldTries = 4
+
+// comparison is the result of one try.
+type comparison struct {
+	protocol.ViewVerification
+	// lacksRows says that it is unchecked because a source has lost rows since the checkpoint.
+	lacksRows bool
+}
+
+// isSpoiltByExpiry also covers a changelog that was trimmed, and a partition that was removed, during a try.
+func isSpoiltByExpiry(result *comparison, err error) bool {
+	if err == nil {
+		return result.lacksRows
+	}
+	kind := tableservice.KindOf(err)
+	return kind == tableservice.OutOfRange || kind == tableservice.Aborted
 }
 
 // Verify runs a view's whole query at the offsets of its last round, and compares the result with the view at its own. It does the same
 // for the views that this one reads, directly or not, with one set of offsets for all. It needs the right to read the view and its sources.
 func (v *Verifier) Verify(ctx context.Context, body protocol.Named) (*protocol.ViewVerification, error) {
-	t, d, err := v.definitions.find(ctx, body.Name, auth.Read)
+	t, _, err := v.definitions.find(ctx, body.Name, auth.Read)
+	if err != nil {
+		return nil, err
+	}
+	result, err := v.try(ctx, t.Name)
+	tryAgain := func() {
+		for tries := 0; tries < heldTries && isSpoiltByExpiry(result, err); tries++ {
+			if v.waits.await(ctx, t.Name, 0) != nil { // as when it is paused, so that the last result stands
+				return
+			}
+			result, err = v.try(ctx, t.Name)
+		}
+	}
+	switch {
+	case !isSpoiltByExpiry(result, err):
+	case v.o.Meta.View().Level() < meta.LevelRelease0120: // a node of release 0.11.0 knows no hold
+		tryAgain()
+	default:
+		if err := v.whileHeld(ctx, t.ID, t.Name, tryAgain); err != nil {
+			return nil, err
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &result.ViewVerification, nil
+}
+
+// try verifies the view with a name, and those that it reads, at its present checkpoint.
+func (v *Verifier) try(ctx context.Context, view string) (*comparison, error) {
+	t, d, err := v.definitions.find(ctx, view, auth.Read)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +102,7 @@ func (v *Verifier) Verify(ctx context.Context, body protocol.Named) (*protocol.V
 
 // verifyUpstream sets in result the differences of the first view among the inputs of another that has some. One that has outlived
 // rows of its source counts as a table, since nothing else has those.
-func (v *Verifier) verifyUpstream(ctx context.Context, reader string, own *definition, inputs moment, result *protocol.ViewVerification) error {
+func (v *Verifier) verifyUpstream(ctx context.Context, reader string, own *definition, inputs moment, result *comparison) error {
 	_, shared, err := v.definitions.sharedTables(own)
 	if err != nil {
 		return err
@@ -94,6 +145,7 @@ func (v *Verifier) verifyUpstream(ctx context.Context, reader string, own *defin
 		}
 		result.Missing = found.Missing
 		result.Extra = found.Extra
+		result.lacksRows = found.lacksRows
 		if found.Unchecked != "" {
 			result.Unchecked = fmt.Sprintf("it reads %s, which cannot be checked", v.definitions.mention(ctx, name))
 			return nil
@@ -108,7 +160,7 @@ func (v *Verifier) verifyUpstream(ctx context.Context, reader string, own *defin
 }
 
 // compare verifies one view at a checkpoint, with the rights of the session in ctx.
-func (v *Verifier) compare(ctx context.Context, t *tablecatalog.Table, d *definition, c checkpoint) (_ *protocol.ViewVerification, err error) {
+func (v *Verifier) compare(ctx context.Context, t *tablecatalog.Table, d *definition, c checkpoint) (_ *comparison, err error) {
 	request := task{Op: opVerify, Program: d.Planned.Program, View: new(inputOf(t, nil, c.View, nil)), Sources: map[string]input{}}
 	if v.definitions.replacedSource(d) == "" { // otherwise the text may read other tables than the last round has
 		request = d.withText(request)
@@ -120,12 +172,12 @@ func (v *Verifier) compare(ctx context.Context, t *tablecatalog.Table, d *defini
 		}
 		request.Sources[name] = inputOf(sources[name], nil, v.observer.remaining(p), nil)
 	}
-	var result protocol.ViewVerification
-	if err := v.sql.run(ctx, request, &result, &output{}); err != nil {
+	var result comparison
+	if err := v.sql.run(ctx, request, &result.ViewVerification, &output{}); err != nil {
 		return nil, err
 	}
 	if result.Missing+result.Extra > 0 {
-		result.Unchecked, err = v.findUnchecked(auth.WithoutSession(ctx), t, d, c)
+		result.Unchecked, result.lacksRows, err = v.findUnchecked(auth.WithoutSession(ctx), t, d, c)
 	}
 	if result.Unchecked != "" { // those rows may well be right
 		result.Examples = nil
@@ -134,43 +186,46 @@ func (v *Verifier) compare(ctx context.Context, t *tablecatalog.Table, d *defini
 }
 
 // findUnchecked says why a table could not be read as it was at a checkpoint, or returns "".
-func (v *Verifier) findUnchecked(ctx context.Context, t *tablecatalog.Table, d *definition, c checkpoint) (string, error) {
+func (v *Verifier) findUnchecked(ctx context.Context, t *tablecatalog.Table, d *definition, c checkpoint) (reason string, lacksRows bool, _ error) {
 	if c.Outlives {
-		return "the view has rows, or totals of rows, that its source no longer has", nil
+		return "the view has rows, or totals of rows, that its source no longer has", false, nil
 	}
 	if c.Repairs != d.Repairs {
-		return "a source was repaired after the last round", nil
+		return "a source was repaired after the last round", false, nil
+	}
+	if err := v.o.CatchUp(ctx); err != nil { // another node may have trimmed a source
+		return "", false, err
 	}
 	view, err := v.observer.observe(ctx, t)
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 	for _, now := range view.Buckets {
 		if !t.Keyed() && now.Start > 0 {
-			return "the view's own log has been trimmed", nil
+			return "the view's own log has been trimmed", false, nil
 		}
 	}
 	for name, was := range c.Sources {
 		source, err := v.o.Catalog.ByID(was.Table)
 		if err != nil {
-			return "", err
+			return "", false, err
 		}
 		now, err := v.observer.observe(ctx, source)
 		if err != nil {
-			return "", err
+			return "", false, err
 		}
 		if hashColumns(source, d.Planned.Columns[name]) != was.Columns {
-			return fmt.Sprintf("a column of table %q was changed after the last round", name), nil
+			return fmt.Sprintf("a column of table %q was changed after the last round", name), false, nil
 		}
 		if source.Options.VersionedDeletes && now.since(was) > 0 {
-			return fmt.Sprintf("table %q has versioned deletes, so it cannot be read as of the last round", name), nil
+			return fmt.Sprintf("table %q has versioned deletes, so it cannot be read as of the last round", name), false, nil
 		}
 		for b, before := range was.Buckets {
 			after, exists := now.Buckets[b]
 			if !exists || (!source.Keyed() && after.Start > before.Start) {
-				return fmt.Sprintf("table %q has lost rows after the last round", name), nil
+				return fmt.Sprintf("table %q has lost rows after the last round", name), true, nil
 			}
 		}
 	}
-	return "", nil
+	return "", false, nil
 }

@@ -151,7 +151,8 @@ func (w *worker) removeKeys(ctx context.Context) error {
 		return err
 	}
 	change := tablejob.Expect(checkpointKey(w.def.table), c.stored)
-	change.Command.Delete = jobrecord.Deletes(tablecatalog.ViewKey(w.def.table), checkpointKey(w.def.table), requestKey(w.def.table), tablecatalog.SourceKey(c.Source))
+	change.Command.Delete = jobrecord.Deletes(tablecatalog.ViewKey(w.def.table), checkpointKey(w.def.table), requestKey(w.def.table),
+		verifyHoldKey(w.def.table), tablecatalog.SourceKey(c.Source))
 	change.Command.Delete = append(change.Command.Delete, deletePages(w.o.Meta.View(), checkpointKey(w.def.table), requestKey(w.def.table))...)
 	return w.o.Commit(ctx, change)
 }
