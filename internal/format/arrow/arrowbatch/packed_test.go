@@ -322,7 +322,7 @@ func hexBuffers(t *testing.T, texts ...string) (buffers [][]byte) {
 
 const hexPadding, hexRaw = " 00000000000000 ", "ffffffffffffffff "
 
-// The first is the example of docs/reference/formats.md.
+// The first has the 16-bit integers 70, null, 90 and 90. Its codes are 0, 2 and 3, of which the last exceeds the span.
 func TestGoldenPackedArraysDecode(t *testing.T) {
 	for name, c := range map[string]struct{ stored, want []string }{
 		"a factor, a null, and a code beyond the span": {
