@@ -46,6 +46,7 @@ type Streams struct {
 // ctx is done: commands stop cleanly and report what they had done.
 func Main(ctx context.Context, args []string, s Streams) int {
 	root := newRoot(s)
+	defer dismantle(root)
 	args = serverconf.CompleteSwitches(args)
 	root.SetArgs(args)
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return flagError(c, args, err) })
@@ -76,6 +77,15 @@ func Main(ctx context.Context, args []string, s Streams) int {
 		return own.Code
 	}
 	return ExitFailed
+}
+
+// dismantle lets the garbage collector free a tree of commands. cobra keeps each flag that has a completion in a global map, and the
+// value of such a flag can reach its command. A process that runs many command lines would otherwise keep every tree.
+func dismantle(c *cobra.Command) {
+	for _, sub := range c.Commands() {
+		dismantle(sub)
+	}
+	*c = cobra.Command{}
 }
 
 // newRoot builds the whole command tree over the given streams.
