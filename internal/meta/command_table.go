@@ -14,7 +14,7 @@ const (
 	MaxTableNameBytes = 249
 	// MaxBuckets is the most buckets of a table, or of each of its partitions, and the most streams that one command makes.
 	MaxBuckets = 4096
-	// MaxTableOptionsBytes is the largest options of a table.
+	// MaxTableOptionsBytes is the largest options of a new table. From [LevelRelease0120] on, [MaxValueBytes] is.
 	MaxTableOptionsBytes = 64 << 10
 	// MaxSchemaVersion is the last version that a schema can have.
 	MaxSchemaVersion = math.MaxInt16
@@ -84,7 +84,7 @@ func (c CreateTable) apply(t *transition) Result {
 	if r := t.next.checkTableName(c.Name); r.Code != OK {
 		return r
 	}
-	schema, r := c.check()
+	schema, r := c.check(t.next.level)
 	if r.Code != OK {
 		return r
 	}
@@ -103,7 +103,11 @@ func (c CreateTable) apply(t *transition) Result {
 }
 
 // check rejects a table that no state could have, and reads its schema.
-func (c CreateTable) check() (tableschema.Schema, Result) {
+func (c CreateTable) check(level Level) (tableschema.Schema, Result) {
+	maxOptionsBytes := MaxTableOptionsBytes
+	if level >= LevelRelease0120 {
+		maxOptionsBytes = MaxValueBytes
+	}
 	switch {
 	case !isTableName(c.Name):
 		return tableschema.Schema{}, reject(InvalidArgument, "%q is not a legal table name", c.Name)
@@ -111,9 +115,8 @@ func (c CreateTable) check() (tableschema.Schema, Result) {
 		return tableschema.Schema{}, reject(InvalidArgument, "there is no %s", c.Kind)
 	case c.Buckets < 1 || c.Buckets > MaxBuckets:
 		return tableschema.Schema{}, reject(InvalidArgument, "a table has 1 to %d buckets, not %d", MaxBuckets, c.Buckets)
-	case len(c.Options) > MaxTableOptionsBytes:
-		return tableschema.Schema{}, reject(InvalidArgument, "options have at most %d bytes, not %d", MaxTableOptionsBytes,
-			len(c.Options))
+	case len(c.Options) > maxOptionsBytes:
+		return tableschema.Schema{}, reject(InvalidArgument, "options have at most %d bytes, not %d", maxOptionsBytes, len(c.Options))
 	}
 	schema, err := tableschema.Decode(c.Schema)
 	if err != nil {

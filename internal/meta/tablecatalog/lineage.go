@@ -14,6 +14,10 @@ import (
 // recentPredecessors are always listed. Clients of release 0.11.0 follow a table only by finding their own in that list.
 const recentPredecessors = 16
 
+// maxFormerNamesBytes leaves half of a value of the metadata to a table's other options. Without a bound, a table that has dropped
+// enough columns could never be rebuilt again.
+const maxFormerNamesBytes = meta.MaxValueBytes / 2
+
 // Ancestry is the stored part of a table's [routing.Lineage]. Its size does not grow with the number of statements.
 type Ancestry struct {
 	// Origin is the id of the lineage's first table, and Generation counts from 1 there. Both are 0 in that table, and below
@@ -53,7 +57,7 @@ func (c *Catalog) InheritedNames(old *Table, shape protocol.Reshape) formernames
 	if c.log.View().Level() < meta.LevelRelease0120 {
 		return nil
 	}
-	return old.FormerNames(shape)
+	return old.FormerNames(shape).Within(maxFormerNamesBytes)
 }
 
 // Retirement returns the lifecycle that a table gets when another takes its name.

@@ -2,6 +2,7 @@
 package formernames
 
 import (
+	"encoding/json"
 	"maps"
 	"slices"
 
@@ -176,6 +177,43 @@ func (n Names) effective(added []namedField) Names {
 		}
 	}
 	return left
+}
+
+// Within returns names whose JSON has at most some bytes. It forgets the longest first, which are the likeliest to be generated ones.
+func (n Names) Within(maxBytes int) Names {
+	for len(n) > 0 {
+		text, _ := json.Marshal(n) // plain structs
+		if len(text) <= maxBytes {
+			break
+		}
+		n = n.shorterThan(n.longest())
+	}
+	return n
+}
+
+// longest returns the length of the longest former name at any depth, apart from those with changed fields.
+func (n Names) longest() (length int) {
+	for former, change := range n {
+		if len(change.Fields) > 0 {
+			length = max(length, change.Fields.longest())
+		} else {
+			length = max(length, len(former))
+		}
+	}
+	return length
+}
+
+// shorterThan keeps a column of any name for as long as it keeps one of its fields.
+func (n Names) shorterThan(length int) Names {
+	kept := Names{}
+	for former, change := range n {
+		change.Fields = change.Fields.shorterThan(length)
+		hasChanged := change.IsDropped || change.Name != former
+		if len(change.Fields) > 0 || (hasChanged && len(former) < length) {
+			kept[former] = change
+		}
+	}
+	return kept
 }
 
 // Renamed returns the present names of the columns that have had others, by those.
