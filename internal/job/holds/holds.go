@@ -62,8 +62,15 @@ func (h *Holds) OfPartition(topic [16]byte, index int32) kafkalog.Hold {
 	return h.onPartition(topic, index, 0).union()
 }
 
-// OfBucket returns the hold on the log of a table's bucket: that of its views, and of the ingestions of its changelog.
-func (h *Holds) OfBucket(id meta.BucketID) kafkalog.Hold { return h.onBucket(id).union() }
+// OfBucket returns the hold on the log of a table's bucket: that of its views, and of the ingestions of its changelog. A view also holds
+// the changes that its own readers undo. [Guard] ignores those, since it would refuse the very writes that release them.
+func (h *Holds) OfBucket(id meta.BucketID) kafkalog.Hold {
+	all := h.onBucket(id)
+	if published, isView := h.views.PublishedIn(id); isView {
+		all[job{kind: "readers"}] = kafkalog.Hold{From: published, Bytes: math.MaxInt64}
+	}
+	return all.union()
+}
 
 // OfRemovedRows returns what views need of the rows that leave a bucket of a log.
 func (h *Holds) OfRemovedRows(id meta.BucketID) tablethost.ViewHold { return h.views.OfRemovedRows(id) }

@@ -73,6 +73,19 @@ func (ps *Positions) In(id meta.BucketID) map[string]int64 {
 	return offsets
 }
 
+// PublishedIn returns the offset at which SQL and other views read a bucket of a view. To get its rows they undo the later changes, of
+// which a view that has stopped between two slices, or within a round, has some for as long as it stays so.
+func (ps *Positions) PublishedIn(id meta.BucketID) (offset int64, isView bool) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	state := ps.refreshLocked()
+	r := ps.byTable[id.Table]
+	if r == nil {
+		return 0, false
+	}
+	return r.checkpoint(state).View.Buckets[bucket{partition: id.Partition, number: id.Bucket}].End, true
+}
+
 // A view gets its interval and minRemovedWait to take out removed rows. Expired rows must leave the store soon, so one with an interval
 // above maxRemovedInterval is computed again instead.
 const (
@@ -163,12 +176,13 @@ func ownerOf(state *meta.State, t *meta.Table) (string, tablecatalog.Phase) {
 	return lifecycle.Owner, lifecycle.Phase
 }
 
-// checkpoint is empty if the stored one cannot be read, so that the view holds everything.
+// checkpoint is empty if the stored one cannot be read, so that the view holds everything. Its View is the published one.
 func (r *sourceReader) checkpoint(state *meta.State) checkpoint {
 	if stored, _ := state.Get(checkpointKey(r.table)); stored.Version != r.last.stored {
 		last, err := loadCheckpoint(state, r.table)
 		r.last = checkpoint{stored: stored.Version}
 		if err == nil {
+			r.last.View = last.published().View
 			r.last.Sources = last.Sources
 			r.last.Outlives = last.Outlives
 			r.last.IsStopped = last.IsStopped

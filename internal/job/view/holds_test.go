@@ -152,3 +152,30 @@ func TestAVerificationSuspendsRetentionUntilItEndsOrItsLeaseRunsOut(t *testing.T
 	}))
 	require.Empty(t, heldAt(now))
 }
+
+func TestAViewHoldsTheChangesThatItsReadersUndo(t *testing.T) {
+	log := logAtLevel(t, meta.NewestLevel)
+	schema := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
+	view, err := tablecatalog.New(log, tablecatalog.Options{}).Create(t.Context(), "default.view", schema, protocol.Options{PrimaryKey: []string{"n"}})
+	require.NoError(t, err)
+	id := meta.BucketID{Table: view.ID, Partition: meta.NoPartition}
+	positions := NewPositions(log)
+	_, isView := positions.PublishedIn(id)
+	require.False(t, isView)
+
+	require.NoError(t, jobrecord.Save(t.Context(), log, tablecatalog.ViewKey(view.ID), &definition{Paused: true}, nil))
+	endingAt := func(end int64) position {
+		return position{Table: view.ID, Buckets: map[bucket]span{{partition: meta.NoPartition}: {End: end}}}
+	}
+	heldAfter := func(c checkpoint) int64 {
+		last, err := loadCheckpoint(log.View(), view.ID)
+		require.NoError(t, err)
+		require.NoError(t, saveRecord(t.Context(), log, checkpointKey(view.ID), last.stored, c))
+		offset, isView := positions.PublishedIn(id)
+		require.True(t, isView)
+		return offset
+	}
+	require.EqualValues(t, 3, heldAfter(checkpoint{View: endingAt(3)}))
+	require.EqualValues(t, 3, heldAfter(checkpoint{View: endingAt(8), LastWhole: &snapshot{View: endingAt(3)}}), "between two slices")
+	require.EqualValues(t, 9, heldAfter(checkpoint{View: endingAt(9)}))
+}
