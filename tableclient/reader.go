@@ -104,7 +104,11 @@ func (c *Client) Read(ctx context.Context, name string, options ReadOptions) (*R
 	if err := refuseOutdated(ctx, described.ReadWarnings); err != nil {
 		return nil, err
 	}
-	if options.Filter, err = described.TextTypes.Corrected(options.Filter); err != nil {
+	correct := described.TextTypes.Corrected
+	if options.Follow {
+		correct = described.TextTypes.CorrectedForFollowing
+	}
+	if options.Filter, err = correct(options.Filter); err != nil {
 		return nil, err
 	}
 	s, err := newScanner(ctx, c, described.Table, options)

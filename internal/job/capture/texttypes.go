@@ -20,9 +20,13 @@ func (s *shape) textTypes() texttype.Columns {
 		if c.Type.Delimiter != stored.Delimiter { // the whole array is one text
 			name += "[]"
 		}
-		if t, differs := texttype.Of(name, c.Collation); differs {
-			types[c.Name] = t.WithLabels(c.Labels)
+		t, differs := texttype.Of(name, c.Collation)
+		if !differs {
+			continue
 		}
+		t = t.WithLabels(c.Labels)
+		t.MayGrow = t.Labels != nil
+		types[c.Name] = t
 	}
 	return types
 }

@@ -91,7 +91,7 @@ func tableActions(s *tableservice.Service) map[string]Action {
 		flightrpc.ActionFindLeader:      NewAction("Get a bucket's leader: {bucket}", s.Buckets.FindLeader),
 		flightrpc.ActionTrim:            NewAction("Delete a bucket's log below an offset: {bucket, offset}", s.Buckets.Trim),
 		flightrpc.ActionCountRows:       NewAction("Count the rows of a table or topic: {name, filter, at}", s.Plans.CountRows),
-		flightrpc.ActionCorrectFilter:   NewAction("Make a filter compare enums and their like as PostgreSQL does: {name, filter}", s.Feeds.CorrectFilter),
+		flightrpc.ActionCorrectFilter:   NewAction("Make a filter compare enums and their like as PostgreSQL does: {name, filter, follow}", s.Feeds.CorrectFilter),
 		flightrpc.ActionCreateDatabase:  NewAction("Create a database: {name}", withoutResult(s.DDL.CreateDatabase)),
 		flightrpc.ActionListDatabases:   NewAction("List the databases: {}", withoutBody(s.Catalog.ListDatabases)),
 		flightrpc.ActionDropDatabase:    NewAction("Drop an empty database: {name}", withoutResult(s.DDL.DropDatabase)),

@@ -234,6 +234,9 @@ class Emulated(unittest.TestCase):
             for kind in "view", "materialized view":
                 names.append(f"larger{len(names)}")
                 run(f"create {kind} {names[-1]} as select count(*) as c from grown.g_t where size > 's'")
+        handle = self.server.db.table("grown.g_t", where="size > 's'")
+        self.assertRaisesRegex(tidemark.Error, "would miss", self.server.db.follow, "grown.g_t", where="size > 's'")
+        self.assertIn("would miss", self.server.run("read", "grown.g_t", "--follow", "--where", "size > 's'", code=1))
         self.source.sql("alter type size add value 'm' before 'l'; alter type size add value 'xs' before 's'")
         self.source.sql("insert into g.t values (2, 'm'), (3, 'xs')")
 
@@ -245,6 +248,7 @@ class Emulated(unittest.TestCase):
 
         for name in names:
             until(f"{name} counts the new label", lambda: has_both(name))  # noqa: B023
+        self.assertEqual(handle.count_rows(), 2)
 
 
 if __name__ == "__main__":

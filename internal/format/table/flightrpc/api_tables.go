@@ -24,6 +24,8 @@ const ActionCorrectFilter = "correct_filter"
 type TableFilter struct {
 	protocol.Named
 	Filter string `json:"filter"`
+	// Follow says that the read will wait for new rows.
+	Follow bool `json:"follow,omitempty"`
 }
 
 // ActionCaptureOffsets takes [OnTables] and returns [CaptureOffsets].

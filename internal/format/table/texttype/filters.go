@@ -35,6 +35,25 @@ func (all Columns) Corrected(text string) (string, error) {
 	return corrected.String(), nil
 }
 
+// CorrectedForFollowing is [Columns.Corrected] for a read that waits for new rows. A range of an enum becomes a list of today's labels,
+// so it is refused if the enum may get others.
+func (all Columns) CorrectedForFollowing(text string) (string, error) {
+	if len(all) == 0 || text == "" {
+		return text, nil
+	}
+	parsed, err := filter.Parse(text)
+	if err != nil {
+		return text, err
+	}
+	for _, c := range parsed.Comparisons() {
+		if t, _ := all.find(c.Column); t.MayGrow && c.IsOrdering {
+			return "", fmt.Errorf("%w: a read that follows by the order of the enum in column %q would miss the labels that its source adds later; "+
+				"list the labels with IN or NOT IN", filter.ErrInvalid, c.Column)
+		}
+	}
+	return all.Corrected(text)
+}
+
 // corrected returns tests of which one must hold.
 func (all Columns) corrected(test filter.TextTest) ([]filter.TextTest, error) {
 	t, found := all.find(test.Column)

@@ -37,6 +37,8 @@ type Type struct {
 	IsEmulated bool `json:"emulated,omitempty"`
 	// Labels are those of an enum, in their order. They are nil if they are not known.
 	Labels []string `json:"labels,omitempty"`
+	// MayGrow says that a source can add labels at any position.
+	MayGrow bool `json:"may_grow,omitempty"`
 	// Advice says how to compare the values in SQL.
 	Advice string `json:"advice"`
 }

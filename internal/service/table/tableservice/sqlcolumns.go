@@ -52,7 +52,12 @@ func (s *Feeds) CorrectFilter(ctx context.Context, body flightrpc.TableFilter) (
 		return body, err
 	}
 	defer release()
-	body.Filter, err = s.SQLColumns(body.Name).TextTypes.Corrected(body.Filter)
+	types := s.SQLColumns(body.Name).TextTypes
+	correct := types.Corrected
+	if body.Follow {
+		correct = types.CorrectedForFollowing
+	}
+	body.Filter, err = correct(body.Filter)
 	if err != nil {
 		return body, Errorf(Invalid, "%v", err)
 	}

@@ -249,7 +249,7 @@ class Database:
         """
         table = self._describe(name)
         if where and table.has_emulated_types:
-            where = corrected_filter(self._connection, table.name, where)
+            where = corrected_filter(self._connection, table.name, where, follow=True)
         selection = {"columns": None if columns is None else names_of(columns), "filter": where}
         if table.omitted_buckets:
             table = self._connection.describe_whole(name)

@@ -48,11 +48,12 @@ class Source:
     quiet: bool = False  # its reads neither warn nor refuse an outdated table, since their statement does
     inspectors: Sequence[Callable[[pa.RecordBatch], None]] = ()  # are shown each batch that DuckDB gets
     has_emulated_types: bool = False  # so a user's filter needs `corrected_filter`
+    uncorrected: str | None = None  # such a filter, which each scan corrects for the labels that enums have by then
 
 
-def corrected_filter(connection: Connection, name: str, filter: str) -> str:
+def corrected_filter(connection: Connection, name: str, filter: str, follow: bool = False) -> str:
     """Returns a filter of the stored texts that compares enums and their like as PostgreSQL does."""
-    return str(connection.action("correct_filter", name=name, filter=filter)["filter"])
+    return str(connection.action("correct_filter", name=name, filter=filter, follow=follow)["filter"])
 
 
 def table_source(connection: Connection, table: Description, selection: Document, progress: bool) -> Source:
@@ -92,6 +93,9 @@ class Scan:
         filter: pc.Expression | None = None,
         limit: int | None = None,
     ) -> None:
+        if source.uncorrected:
+            corrected = corrected_filter(source.connection, source.name, source.uncorrected)
+            source = replace(source, where=both(source.where, corrected), uncorrected=None)
         if source.local is not None:
             filter = source.local if filter is None else source.local & filter
         self.projected_schema: pa.Schema = source.schema if columns is None else select(source.schema, columns)

@@ -13,7 +13,7 @@ from pyarrow import fs
 from . import pandasframes, polarsframes
 from .connection import Document
 from .pushdown import both, check_parentheses, translate
-from .scan import Scan, Source, corrected_filter, select
+from .scan import Scan, Source, select
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -42,7 +42,7 @@ class Table(ds.FileSystemDataset):
         """Returns the rows that also match a filter, such as "month = 3 and carrier in ('UA', 'AA')"."""
         check_parentheses(filter)
         if self._source.has_emulated_types:
-            filter = corrected_filter(self._source.connection, self.name, filter)
+            return Table(replace(self._source, uncorrected=both(self._source.uncorrected, filter)), self.options)
         return self._matching(filter)
 
     def _matching(self, filter: str) -> Table:
@@ -126,8 +126,8 @@ class Table(ds.FileSystemDataset):
             lines.append(f"  {field.name:<{width}}  {field.type}{'' if field.nullable else ' not null'}")
         if len(self.schema) > len(fields):
             lines.append(f"  and {len(self.schema) - len(fields)} more columns")
-        if self._source.where:
-            lines.append("where " + self._source.where.replace("\n", ""))
+        if where := both(self._source.where, self._source.uncorrected):
+            lines.append("where " + where.replace("\n", ""))
         lines.append(", ".join(f"{key}={value!r}" for key, value in self.options.items()))
         return "\n".join(lines)
 
