@@ -28,7 +28,7 @@ type copyOptions struct {
 	name          string // text, csv or binary
 	matchesHeader bool
 	// forceNull and forceNotNull are lists of columns in parentheses, or empty.
-	forceNull, forceNotNull string
+	forceNull, forceNotNull tokens
 }
 
 var errCopyFile = Errorf("0A000", `COPY takes only FROM STDIN and TO STDOUT; for a file, use psql's \copy`)
@@ -43,7 +43,7 @@ func (c *Session) copyOut(t tokens, p *portal) (tag string, _ error) {
 	if err != nil {
 		return "", err
 	}
-	if f.forceNull+f.forceNotNull != "" {
+	if f.forcesNulls() {
 		return "", Errorf("0A000", "FORCE_NULL and FORCE_NOT_NULL apply only to COPY FROM")
 	}
 	st, err := innerQuery(query, p.statement)
@@ -148,15 +148,17 @@ func parseCopyOptions(t tokens) (*copyOptions, error) {
 }
 
 // columnsOfOption removes an option, and returns its list of columns.
-func columnsOfOption(t *tokens) string {
+func columnsOfOption(t *tokens) tokens {
 	length := slices.IndexFunc(*t, func(each token) bool { return each.Is(")") }) + 1
 	if length == 0 {
 		length = len(*t)
 	}
 	columns := (*t)[1:length]
 	*t = (*t)[length:]
-	return columns.String()
+	return columns
 }
+
+func (f *copyOptions) forcesNulls() bool { return len(f.forceNull)+len(f.forceNotNull) > 0 }
 
 // complete checks the options, and takes those that are texts.
 func (f *copyOptions) complete(texts map[string]string) error {
@@ -179,7 +181,7 @@ func (f *copyOptions) complete(texts map[string]string) error {
 		f.Null = option("null", "")
 		reserved = "\r\n" + quote
 	case "text", "binary":
-		isForCSV := f.QuotesAll || option("quote", "")+option("escape", "")+f.forceNull+f.forceNotNull != ""
+		isForCSV := f.QuotesAll || option("quote", "")+option("escape", "") != "" || f.forcesNulls()
 		if isForCSV || (f.name == "binary" && (f.HasHeader || len(texts) > 0)) {
 			return Errorf("0A000", "an option of COPY does not apply to the format %s", f.name)
 		}
@@ -217,7 +219,7 @@ func parseCopyFrom(t tokens) (request sqlwrite.Copy, _ error) {
 		return request, Errorf("0A000", "FORCE_QUOTE applies only to COPY TO")
 	}
 	return sqlwrite.Copy{
-		Into: t[:from].String(), Format: f.Format, IsBinary: f.IsBinary, HasHeader: f.HasHeader, MatchesHeader: f.matchesHeader,
+		Into: t[:from], Format: f.Format, IsBinary: f.IsBinary, HasHeader: f.HasHeader, MatchesHeader: f.matchesHeader,
 		ForceNull: f.forceNull, ForceNotNull: f.forceNotNull,
 	}, nil
 }

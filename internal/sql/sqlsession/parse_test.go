@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/filter"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 )
 
 func parsePostgres(text string) (*sqlstatement.Statement, error) {
@@ -83,7 +84,7 @@ func FuzzStatements(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		_, _ = parseSearchPath(text)
-		for part, err := range sqlstatement.Split(text) {
+		for part, err := range sqltoken.Split(text) {
 			if err != nil {
 				return
 			}
@@ -92,7 +93,7 @@ func FuzzStatements(f *testing.F) {
 				continue
 			}
 			each := parsed.Tokens
-			again, _, err := sqlstatement.Tokenize(each.String())
+			again, err := sqltoken.Tokenize(each.String())
 			require.NoError(t, err)
 			require.Len(t, again, len(each))
 			_, _ = parseDeclaration(each[1:])

@@ -16,7 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlserver"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -128,7 +128,7 @@ func (c *Session) qualify(ctx context.Context, t tokens, at int) (tokens, error)
 			return database == schema && strings.EqualFold(table, t[at].Value())
 		}
 		if slices.ContainsFunc(names, isMeant) {
-			prefix := tokens{{Kind: sqllex.Quoted, Text: sqlstatement.QuoteName(schema), Gap: " "}, {Text: "."}}
+			prefix := tokens{{Kind: sqllex.Quoted, Text: sqltoken.QuoteName(schema), Gap: " "}, {Text: "."}}
 			return slices.Concat(t[:at], prefix, t[at:]), nil
 		}
 	}

@@ -17,13 +17,13 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
 type (
-	token  = sqlstatement.Token
-	tokens = sqlstatement.Tokens
+	token  = sqltoken.Token
+	tokens = sqltoken.Tokens
 )
 
 // Session belongs to the goroutine of its connection. Other sessions use only id, secret, identity, cancelRunning and activity.

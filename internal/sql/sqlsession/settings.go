@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tidemark-io/tidemark/internal/format/sqllex"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -166,7 +166,7 @@ func (s *settings) with(name, value string) (_ *settings, err error) {
 }
 
 func parseSearchPath(text string) (path []string, _ error) {
-	names, _, err := sqlstatement.Tokenize(strings.ReplaceAll(text, "$user", "user"))
+	names, err := sqltoken.Tokenize(strings.ReplaceAll(text, "$user", "user"))
 	if err != nil || !utf8.ValidString(text) {
 		return nil, Errorf("22023", "invalid search_path %.100q", text)
 	}
@@ -255,7 +255,7 @@ func (c *Session) set(t tokens) error {
 		case each.Is(","):
 			value.WriteString(", ")
 		case name == "search_path" && each.Kind != sqllex.Word && each.Kind != sqllex.Symbol:
-			value.WriteString(sqlstatement.QuoteName(each.Value()))
+			value.WriteString(sqltoken.QuoteName(each.Value()))
 		default:
 			value.WriteString(each.Value())
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
@@ -15,7 +15,7 @@ func (c *Session) Query(text string) error {
 	c.activity.run(shownQuery(text))
 	c.CloseStatement("")
 	count := 0
-	for _, err := range sqlstatement.Split(text) {
+	for _, err := range sqltoken.Split(text) {
 		if err != nil {
 			return err
 		}
@@ -30,7 +30,7 @@ func (c *Session) Query(text string) error {
 		}
 	}
 	left := count
-	for each := range sqlstatement.Split(text) { //nolint:errcheck // the loop above has checked them
+	for each := range sqltoken.Split(text) { //nolint:errcheck // the loop above has checked them
 		left--
 		if count > 1 {
 			c.tx.kind = max(c.tx.kind, implicitBlock)
@@ -51,7 +51,7 @@ func (c *Session) checkStatements(query string) error {
 	writes := c.tx.writeSet
 	temporary := c.temporaryNames()
 	isAllowed := c.settings.values[autocommitWrites] == "on"
-	for text := range sqlstatement.Split(query) { //nolint:errcheck // the caller has checked them
+	for text := range sqltoken.Split(query) { //nolint:errcheck // the caller has checked them
 		st, err := c.parse(text)
 		if err == nil && (st.Verb == "create" || st.Verb == "alter") {
 			err = st.Direct.Mistake()

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/sqllex"
-	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 )
 
 func TestStringsWithAnEHaveAllOfPostgreSQLsEscapes(t *testing.T) {
@@ -18,16 +18,16 @@ func TestStringsWithAnEHaveAllOfPostgreSQLsEscapes(t *testing.T) {
 		`E'\u00e9\U0001F600\ud83d\ude00\303\251'`:          "é😀😀é",
 		"E'\\1'\n'2\\'; select 2; --' -- it's\n\n'''\\\\'": "\x012'; select 2; --'\\", "E''\n''": "", "E'a' 'b'": "a", "E'a' /* */\n'b'": "a",
 	} {
-		statement, _, err := sqlstatement.Tokenize(text)
+		statement, err := sqltoken.Tokenize(text)
 		require.NoError(t, err, text)
 		require.Equal(t, want, statement[0].Value(), text)
 	}
-	for part, err := range sqlstatement.Split("select E'a'\n'b\\'; select 2; --'") {
+	for part, err := range sqltoken.Split("select E'a'\n'b\\'; select 2; --'") {
 		require.NoError(t, err)
 		require.Contains(t, part, "select 2; --'")
 	}
 	for _, text := range []string{`E'\0'`, `E'\xff'`, `E'\u12'`, `E'\ud83d'`, `E'\ud83d\u0041'`, `E'\UFFFFFFFF'`} {
-		_, _, err := sqlstatement.Tokenize(text)
+		_, err := sqltoken.Tokenize(text)
 		require.ErrorContains(t, err, sqllex.ErrEscape.Error(), text)
 	}
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 )
 
 func TestTablesAreFoundOnlyWhereAStatementReadsThem(t *testing.T) {
@@ -18,7 +18,7 @@ func TestTablesAreFoundOnlyWhereAStatementReadsThem(t *testing.T) {
 		"delete from t using u, v where true returning a, b":                                "t u v",
 		"insert into t (a, b) values (1, 2), (c, d)":                                        "",
 	} {
-		tokens, _, err := sqlstatement.Tokenize(query)
+		tokens, err := sqltoken.Tokenize(query)
 		require.NoError(t, err)
 		var found []string
 		for _, name := range namesRead(tokens) {

@@ -7,6 +7,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlstatement"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 )
 
 // withTemporaryDatabase puts the session's own database in the place of pg_temp, and of TEMPORARY in CREATE TABLE.
@@ -32,7 +33,7 @@ func (c *Session) withTemporaryDatabase(t tokens) (tokens, error) {
 				return nil, err
 			}
 		}
-		t[i] = token{Kind: sqllex.Quoted, Text: sqlstatement.QuoteName(c.temporary.Database), Gap: each.Gap + " "}
+		t[i] = token{Kind: sqllex.Quoted, Text: sqltoken.QuoteName(c.temporary.Database), Gap: each.Gap + " "}
 		rewritten = t
 	}
 	return rewritten, nil

@@ -1,10 +1,12 @@
 package sqlstatement
 
+import "github.com/tidemark-io/tidemark/internal/sql/sqltoken"
+
 // withoutRowLocks removes FOR UPDATE and its like from a query or a change of rows, and from their subqueries. Outside a transaction
 // block, such locks would end with the statement, and a change runs again if another has changed its rows meanwhile.
 // locking has the query before each such clause, without what that has in parentheses.
-func withoutRowLocks(t Tokens) (kept Tokens, locking []Tokens) {
-	if !t.Begins("select") && !t.Begins("(") && !t.Begins("with") && t.changeVerb() == "" {
+func withoutRowLocks(t sqltoken.Tokens) (kept sqltoken.Tokens, locking []sqltoken.Tokens) {
+	if !t.Begins("select") && !t.Begins("(") && !t.Begins("with") && changeVerb(t) == "" {
 		return t, nil
 	}
 	starts := []int{0} // of the statement, and after each open parenthesis
@@ -18,9 +20,9 @@ func withoutRowLocks(t Tokens) (kept Tokens, locking []Tokens) {
 			starts = append(starts, at+1)
 		case t[at].Is(")") && len(starts) > 1:
 			starts = starts[:len(starts)-1]
-		case t[at].Is("for") && (start == 0 || t[start:].beginsQuery()) && !t.At(at-1).Is(".") && rest.takeRowLock():
+		case t[at].Is("for") && (start == 0 || beginsQuery(t[start:])) && !t.At(at-1).Is(".") && takeRowLock(&rest):
 			if start != lastStart { // a query may have several clauses
-				locking = append(locking, t[start:at].outermost())
+				locking = append(locking, outermost(t[start:at]))
 			}
 			lastStart = start
 			kept = append(kept, t[copied:at]...)
@@ -35,12 +37,12 @@ func withoutRowLocks(t Tokens) (kept Tokens, locking []Tokens) {
 }
 
 // beginsQuery takes what follows an open parenthesis. In other parentheses, FOR belongs to a function such as substring.
-func (t Tokens) beginsQuery() bool {
+func beginsQuery(t sqltoken.Tokens) bool {
 	return t.Begins("select") || t.Begins("with") || t.Begins("(", "select")
 }
 
 // outermost returns the tokens outside parentheses.
-func (t Tokens) outermost() (outside Tokens) {
+func outermost(t sqltoken.Tokens) (outside sqltoken.Tokens) {
 	depth := 0
 	for _, each := range t {
 		switch {
@@ -56,7 +58,7 @@ func (t Tokens) outermost() (outside Tokens) {
 }
 
 // takeRowLock removes what follows FOR, if that is a locking clause.
-func (t *Tokens) takeRowLock() bool {
+func takeRowLock(t *sqltoken.Tokens) bool {
 	if !t.Take("update") && !t.Take("no", "key", "update") && !t.Take("share") && !t.Take("key", "share") {
 		return false
 	}

@@ -1,6 +1,9 @@
 // Package sqlstatement reads a statement, for every listener. [Parse] finds what kind it is, and its form without a worker if it
 // has one. Whether a SELECT needs a worker depends on its table, so package sqlserver decides that when it runs.
 //
+// A statement in PostgreSQL's dialect is divided into tokens, which its session needs too, and the parser of writes reads those.
+// For any other statement, and for one that is too long to keep its tokens, the parser takes them straight from the lexer.
+//
 // The errors of this package are of the type [*pgtypes.Error].
 package sqlstatement
 
@@ -13,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlwrite"
 )
 
@@ -21,7 +25,7 @@ type Dialect struct {
 	// IsPostgres selects PostgreSQL's dialect in place of DuckDB's.
 	IsPostgres bool
 	// Rewrite, unless it is nil, may replace the tokens of such a statement before they are interpreted. It returns nil to keep them.
-	Rewrite func(Tokens) (Tokens, error)
+	Rewrite func(sqltoken.Tokens) (sqltoken.Tokens, error)
 }
 
 // DuckDB is the dialect of Flight SQL, HTTP and the console. Its texts may have several statements, and only a worker finds their mistakes.
@@ -39,8 +43,8 @@ type Statement struct {
 	// The other fields are set only in PostgreSQL's dialect.
 
 	// Tokens lacks FOR UPDATE and its like. LockingQueries has each query that had such a clause, without its parts in parentheses.
-	Tokens         Tokens
-	LockingQueries []Tokens
+	Tokens         sqltoken.Tokens
+	LockingQueries []sqltoken.Tokens
 	// Verb is the first word, in lower case.
 	Verb string
 	// Writes says that it may change a table, and Returns that it is a write with RETURNING.
@@ -80,7 +84,7 @@ func Parse(text string, dialect Dialect) (*Statement, error) {
 var definitionVerbs = []string{"alter", "drop", "comment", "grant", "revoke"}
 
 func parseTokens(text string, dialect Dialect) (*Statement, error) {
-	t, text, err := Tokenize(text)
+	t, err := sqltoken.Tokenize(text)
 	if err != nil {
 		return nil, err
 	}
@@ -90,27 +94,27 @@ func parseTokens(text string, dialect Dialect) (*Statement, error) {
 			return nil, err
 		}
 		if rewritten != nil {
-			t, text = rewritten, rewritten.Written()
+			t = rewritten
 		}
 	}
-	t, locking := withoutRowLocks(t)
-	s := Subquery(t)
+	kept, locking := withoutRowLocks(t)
+	s := Subquery(kept)
 	s.LockingQueries = locking
 	if s.Writes || slices.Contains(definitionVerbs, s.Verb) {
-		s.Direct = sqlwrite.Parse(text, true)
+		s.Direct = sqlwrite.ParseTokens(t)
 	}
 	s.Writes = s.Writes || s.Direct != nil
-	s.Returns = s.Change != "" && t.FindOutside("returning") != ""
+	s.Returns = s.Change != "" && kept.FindOutside("returning") != ""
 	return s, nil
 }
 
 // Subquery returns a part of a statement, such as the query of DECLARE, as a statement of its own. It can run only if it does not write.
-func Subquery(t Tokens) *Statement {
-	return &Statement{Tokens: t, Verb: t.At(0).Value(), Change: t.changeVerb(), Writes: t.writes()}
+func Subquery(t sqltoken.Tokens) *Statement {
+	return &Statement{Tokens: t, Verb: t.At(0).Value(), Change: changeVerb(t), Writes: writes(t)}
 }
 
 // changeVerb returns insert, update, delete or merge for such a statement, also after WITH, and otherwise "".
-func (t Tokens) changeVerb() string {
+func changeVerb(t sqltoken.Tokens) string {
 	verb := t.At(0).Value()
 	if t.Begins("with") {
 		verb = t.FindOutside("select", "values", "insert", "update", "delete", "merge")
@@ -122,8 +126,8 @@ func (t Tokens) changeVerb() string {
 }
 
 // writes reports whether a statement may change a table.
-func (t Tokens) writes() bool {
-	return t.changeVerb() != "" || t.Begins("create") || t.Begins("refresh", "materialized") || t.Begins("drop", "view") ||
+func writes(t sqltoken.Tokens) bool {
+	return changeVerb(t) != "" || t.Begins("create") || t.Begins("refresh", "materialized") || t.Begins("drop", "view") ||
 		t.Begins("drop", "materialized") || t.Begins("drop", "table") || t.Begins("drop", "schema") || t.Begins("alter", "table") ||
 		t.Begins("truncate") || t.IsCopyFrom()
 }

@@ -15,11 +15,8 @@ var ErrBatchReadsTable = unsupported("a batch of an INSERT that reads its own ta
 // IsInsert reports whether a text in DuckDB's dialect is one INSERT.
 func IsInsert(text string) bool {
 	p := newParser(text, false)
-	if hasSuccessor(p) {
-		return false
-	}
 	p.skipWith()
-	return p.is("insert")
+	return p.is("insert") && !hasSuccessor(p)
 }
 
 // Together stores as one statement the rows of all INSERTs that run opens with its attempt. They must have the same text, and

@@ -100,10 +100,10 @@ func (p *parser) scalar() (c constant) {
 	case !p.isPostgres && p.take("?"):
 		p.marks++
 		c.parameter = p.marks
-	case p.isPostgres && p.is("n") && strings.HasPrefix(p.rest, "'"): // a char(n), whose spaces at the end PostgreSQL drops
+	case p.isPostgres && p.isPrefix("n"): // a char(n), whose spaces at the end PostgreSQL drops
 		p.next()
 		c.text = strings.TrimRight(p.quotedText(), " ")
-	case p.isPostgres && p.is("b") && strings.HasPrefix(p.rest, "'"): // a column of bits is text
+	case p.isPostgres && p.isPrefix("b"): // a column of bits is text
 		p.next()
 		c.text = p.quotedText()
 		c.own.name = bitLiteral

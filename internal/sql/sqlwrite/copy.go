@@ -12,12 +12,13 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 )
 
 // Copy is a COPY FROM of a client of PostgreSQL.
 type Copy struct {
-	// Into is the statement's text for the table and its columns.
-	Into string
+	// Into is the part of the statement that names the table and its columns.
+	Into sqltoken.Tokens
 	// Format applies unless IsBinary is set.
 	Format   sqlrows.Format
 	IsBinary bool
@@ -25,7 +26,7 @@ type Copy struct {
 	HasHeader, MatchesHeader bool
 	// In the columns of ForceNull, the format's text for a null means a null also in quotes. In those of ForceNotNull, it never means
 	// a null. Each is empty, or the statement's list in parentheses.
-	ForceNull, ForceNotNull string
+	ForceNull, ForceNotNull sqltoken.Tokens
 	// Begin returns the data. It is called once the statement has been checked.
 	Begin func(columns int) io.Reader
 }
@@ -43,7 +44,7 @@ func (s *Service) Copy(ctx context.Context, c Copy, session Session) (rows int64
 }
 
 func (a *Attempt) copy(ctx context.Context, c Copy, session Session) (int64, error) {
-	p := newParser(c.Into, true)
+	p := newTokenParser(c.Into)
 	into := p.destination()
 	p.end()
 	if p.err != nil {
@@ -138,12 +139,12 @@ func (c Copy) nullRules(columns []arrow.Field) (func(texts [][]byte), error) {
 }
 
 // listedColumns tells of each column whether a list names it.
-func listedColumns(list string, columns []arrow.Field) ([]bool, error) {
+func listedColumns(list sqltoken.Tokens, columns []arrow.Field) ([]bool, error) {
 	isListed := make([]bool, len(columns))
-	if list == "" {
+	if len(list) == 0 {
 		return isListed, nil
 	}
-	p := newParser(list, true)
+	p := newTokenParser(list)
 	names := p.names()
 	if p.err != nil {
 		return nil, p.err

@@ -47,7 +47,7 @@ func (p *parser) declaredDefault() declaredDefault {
 	switch {
 	case isNull:
 		return declaredDefault{}
-	case ahead.err != nil || len(ahead.rest) != len(p.rest) || ahead.text != p.text: // the expression goes on
+	case ahead.err != nil || ahead.left() != p.left(): // the expression goes on
 		return declaredDefault{kind: otherDefault}
 	}
 	return d

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 )
 
 // Session has what a statement depends on besides its text and its caller's rights.
@@ -78,6 +79,16 @@ func Parse(text string, isPostgres bool) *Direct {
 		return nil
 	}
 	p := newParser(text, isPostgres)
+	if !p.is("insert", "update", "delete") && sqlquery.CheckText(text) != nil {
+		return nil
+	}
+	return parseDirect(p)
+}
+
+// ParseTokens is [Parse] for a statement in PostgreSQL's dialect that passes [sqlquery.CheckText]. The tokens must not change afterwards.
+func ParseTokens(tokens sqltoken.Tokens) *Direct { return parseDirect(newTokenParser(tokens)) }
+
+func parseDirect(p parser) *Direct {
 	if p.take("insert", "into") {
 		return parseInsert(&p)
 	}
@@ -87,8 +98,8 @@ func Parse(text string, isPostgres bool) *Direct {
 	if p.take("delete", "from") {
 		return parseKeyedDelete(&p)
 	}
-	isDefinition := p.is("create", "alter", "drop", "truncate") || (isPostgres && p.is("comment", "grant", "revoke"))
-	if !isDefinition || sqlquery.CheckText(text) != nil || hasQueryOrSuccessor(p) {
+	isDefinition := p.is("create", "alter", "drop", "truncate") || (p.isPostgres && p.is("comment", "grant", "revoke"))
+	if !isDefinition || hasQueryOrSuccessor(p) {
 		return nil
 	}
 	if d := parseAppend(p); d != nil {
@@ -115,11 +126,11 @@ func Parse(text string, isPostgres bool) *Direct {
 		d = Direct{Command: "CREATE INDEX", definition: parseIndex(&p, false)}
 	case p.take("create", "unique", "index"):
 		d = Direct{Command: "CREATE INDEX", definition: parseIndex(&p, true)}
-	case isPostgres && p.take("create", "domain"):
+	case p.isPostgres && p.take("create", "domain"):
 		d = Direct{Command: "CREATE DOMAIN", definition: parseDomain(&p)}
-	case isPostgres && p.take("create", "type"):
+	case p.isPostgres && p.take("create", "type"):
 		d = Direct{Command: "CREATE TYPE", definition: parseType(&p)}
-	case isPostgres:
+	case p.isPostgres:
 		return parseSkipped(p)
 	default:
 		return nil

@@ -823,7 +823,7 @@ func TestALoadFailsIfAnotherClientsRowsAreAmongItsStagedOnes(t *testing.T) {
 // startCopy runs a COPY into table t, whose client is the pipe.
 func (r *rig) startCopy() (*io.PipeWriter, <-chan error) {
 	data, client := io.Pipe()
-	c := Copy{Into: "t", Format: sqlrows.Format{IsCSV: true, Delimiter: ',', Quote: '"', Escape: '"'}, Begin: func(int) io.Reader { return data }}
+	c := Copy{Into: tokensOf("t"), Format: sqlrows.Format{IsCSV: true, Delimiter: ',', Quote: '"', Escape: '"'}, Begin: func(int) io.Reader { return data }}
 	result := make(chan error, 1)
 	go func() {
 		_, err := r.service.Copy(r.ctx, c, r.session)

@@ -4,14 +4,17 @@ import (
 	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/format/sqllex"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 )
 
-// parser reads a statement token by token, and keeps no list of them, since an INSERT can have millions. A copy keeps its position.
-// After the first error it is at the end, so callers need to check only once.
+// parser reads a statement token by token. It takes them from a list, or else from a text, and then keeps none, since an INSERT can
+// have millions. A copy keeps its position. After the first error it is at the end, so callers need to check only once.
 type parser struct {
 	kind sqllex.Kind
 	text string // the current token's text; empty at the end
-	rest string
+	// What follows the current token is in one of these.
+	rest   string
+	tokens sqltoken.Tokens
 	// isPostgres puts the names without quotes into lower case.
 	isPostgres bool
 	// marks counts the parameters that were written as ?.
@@ -25,9 +28,21 @@ func newParser(text string, isPostgres bool) parser {
 	return p
 }
 
+// newTokenParser takes tokens in PostgreSQL's dialect.
+func newTokenParser(tokens sqltoken.Tokens) parser {
+	p := parser{tokens: tokens, isPostgres: true}
+	p.next()
+	return p
+}
+
 // next returns the current token, and moves past it.
 func (p *parser) next() string {
 	taken := p.text
+	if len(p.tokens) > 0 {
+		p.kind, p.text = p.tokens[0].Kind, p.tokens[0].Text
+		p.tokens = p.tokens[1:]
+		return taken
+	}
 	p.kind = sqllex.Space
 	for p.kind == sqllex.Space && p.rest != "" {
 		var length int
@@ -42,6 +57,20 @@ func (p *parser) next() string {
 		p.unexpected()
 	}
 	return taken
+}
+
+// left returns a number that falls with each token, and is 0 at the end.
+func (p *parser) left() int { return min(len(p.text), 1) + len(p.rest) + len(p.tokens) }
+
+// isPrefix reports whether the current token is a letter directly before a text in single quotes, as in N'a'.
+func (p *parser) isPrefix(letter string) bool {
+	if !p.is(letter) {
+		return false
+	}
+	if len(p.tokens) > 0 {
+		return p.tokens[0].Gap == "" && strings.HasPrefix(p.tokens[0].Text, "'")
+	}
+	return strings.HasPrefix(p.rest, "'")
 }
 
 // is reports whether the current token is one of some keywords or symbols.

@@ -3,6 +3,7 @@ package sqlwrite
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,6 +13,8 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
+	"github.com/tidemark-io/tidemark/internal/sql/sqlquery"
+	"github.com/tidemark-io/tidemark/internal/sql/sqltoken"
 )
 
 // codeOf returns the SQLSTATE that an error has of its own, or "".
@@ -47,6 +50,7 @@ func TestDefinitionsAndInsertsOfConstantsNeedNoWorker(t *testing.T) {
 		require.NotNil(t, d, text)
 		require.NoError(t, d.err, text)
 		require.Equal(t, command, d.Command, text)
+		requireSameFromTokens(t, text)
 	}
 }
 
@@ -59,6 +63,50 @@ func TestOtherStatementsAreLeftToAWorker(t *testing.T) {
 		"insert into t values (array[1, 'a'])", "insert into t values (array[$1])", "insert into t values ($0)", `insert into t values (E'\0')`,
 	} {
 		require.Nil(t, Parse(text, true), text)
+		requireSameFromTokens(t, text)
+	}
+}
+
+// tokensOf returns nil for a text that has none, or a mistake in them.
+func tokensOf(text string) sqltoken.Tokens {
+	tokens, err := sqltoken.Tokenize(text)
+	if err != nil {
+		return nil
+	}
+	return tokens
+}
+
+// requireSameFromTokens checks that the parser finds the same in a statement's tokens as in their text.
+func requireSameFromTokens(t *testing.T, text string) {
+	tokens := tokensOf(text)
+	if sqlquery.CheckText(text) != nil || tokens == nil {
+		return
+	}
+	want, got := Parse(tokens.Written(), true), ParseTokens(tokens)
+	require.Equal(t, takeConstants(want), takeConstants(got), text)
+	require.Equal(t, want, got, text)
+}
+
+// takeConstants removes the function that gives a statement's constants, since functions cannot be compared, and returns those.
+func takeConstants(d *Direct) (rows [][]constant) {
+	if !d.ChangesRows() {
+		return nil
+	}
+	for row := range d.constants.rows {
+		rows = append(rows, slices.Clone(row))
+	}
+	d.constants.rows = nil
+	return rows
+}
+
+func TestTokensMeanWhatTheirTextDoes(t *testing.T) {
+	for _, text := range []string{
+		"insert into t values (n'a ', b'1'), (N'b', B'0')", "insert into t values (n 'a ')", "insert into t values (b/**/'1')", "insert into t values (n",
+		"insert into t values (E'a'\n'\\tb') on conflict do nothing", "update t set a = $2, b = default where id in (1, $1)",
+		"delete from t where id = 1 for update", "create table t (a int default 1)", "create table t (a int default 1 + 1 not null, b text default ('a'))",
+		"alter table t alter a set default 1", "alter table t alter a set default 1 +", "create table t (a int", "drop",
+	} {
+		requireSameFromTokens(t, text)
 	}
 }
 
@@ -204,5 +252,6 @@ func FuzzParse(f *testing.F) {
 		if d := Parse(text, !strings.HasSuffix(text, " ")); d != nil && d.err != nil {
 			require.NotEmpty(t, codeOf(d.err))
 		}
+		requireSameFromTokens(t, text)
 	})
 }

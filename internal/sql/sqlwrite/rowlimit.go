@@ -113,13 +113,13 @@ func (r conditionReader) term(isNegated bool, depth int) (limits bool) {
 	}
 	rest := *r.p
 	r.p.skipExpression(r.ends...)
-	isInTerm := func(p *parser) bool { return len(p.text)+len(p.rest) > len(r.p.text)+len(r.p.rest) }
+	isInTerm := func(p *parser) bool { return p.left() > r.p.left() }
 	return limits || (r.namesColumn(rest, isInTerm) && !comparesWithItself(rest, isInTerm))
 }
 
 // namesColumn takes a name within a subquery for the changed table's only if it has the qualifier.
 func (r conditionReader) namesColumn(p parser, isInTerm func(*parser) bool) bool {
-	depth, queryDepth := 0, 0 // the second is that of the outermost subquery
+	depth, queryDepth := 0, 0 // queryDepth is the depth at which the outermost subquery began
 	for isInTerm(&p) {
 		switch {
 		case p.take("("):

@@ -200,7 +200,7 @@ func TestAFailedCopyNamesItsLineAndStoresNothing(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		r.expect("create table notes (id int not null, note text)", ok)
 		load := func(data ...io.Reader) error {
-			c := Copy{Into: "notes", Format: sqlrows.Format{IsCSV: true, Delimiter: ',', Quote: '"', Escape: '"'}, HasHeader: true, MatchesHeader: true}
+			c := Copy{Into: tokensOf("notes"), Format: sqlrows.Format{IsCSV: true, Delimiter: ',', Quote: '"', Escape: '"'}, HasHeader: true, MatchesHeader: true}
 			c.Begin = func(int) io.Reader { return io.MultiReader(data...) }
 			_, err := r.service.Copy(r.ctx, c, r.session)
 			return err

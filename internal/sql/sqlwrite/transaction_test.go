@@ -28,7 +28,7 @@ func (r *rig) begin(ctx context.Context, snapshot SnapshotFunc) (*rig, *Transact
 }
 
 func (r *rig) copyIn(lines string) error {
-	request := Copy{Into: "t", Format: sqlrows.Format{Delimiter: '\t', Null: `\N`}, Begin: func(int) io.Reader { return strings.NewReader(lines) }}
+	request := Copy{Into: tokensOf("t"), Format: sqlrows.Format{Delimiter: '\t', Null: `\N`}, Begin: func(int) io.Reader { return strings.NewReader(lines) }}
 	_, err := r.service.Copy(r.ctx, request, r.session)
 	return err
 }

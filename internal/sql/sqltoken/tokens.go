@@ -1,10 +1,16 @@
-package sqlstatement
+// Package sqltoken holds the tokens of a statement in PostgreSQL's dialect. They are made once, and then serve the session and the
+// parser of writes.
+//
+// The errors of this package are of the type [*pgtypes.Error].
+package sqltoken
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/tidemark-io/tidemark/internal/format/postgres/pgtypes"
 	"github.com/tidemark-io/tidemark/internal/format/sqllex"
 )
 
@@ -155,4 +161,8 @@ func (t Token) Number() int {
 // IsCopyFrom reports whether a statement is a COPY that stores rows.
 func (t Tokens) IsCopyFrom() bool {
 	return t.Begins("copy") && !t.At(1).Is("(") && slices.ContainsFunc(t, func(each Token) bool { return each.Is("from") })
+}
+
+func errorf(code, format string, args ...any) error {
+	return &pgtypes.Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }

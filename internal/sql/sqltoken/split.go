@@ -1,4 +1,4 @@
-package sqlstatement
+package sqltoken
 
 import (
 	"iter"
@@ -41,9 +41,9 @@ func errUnclosed(text string) error {
 	return errorf("42601", "unterminated quotes or comment at %.50q", text)
 }
 
-// Tokenize returns the tokens of a text that has at most one statement, and that statement's text without its semicolons.
-func Tokenize(text string) (statement Tokens, written string, err error) {
-	start, end := 0, 0 // the bounds of the statement, from after the semicolon before it
+// Tokenize returns the tokens of a text that has at most one statement, without its semicolons.
+func Tokenize(text string) (statement Tokens, err error) {
+	end := 0 // of the last token, or of the semicolon before the statement
 	hasEnded := false
 	for at := 0; at < len(text); {
 		kind, length := sqllex.Statement.First(text[at:])
@@ -52,22 +52,22 @@ func Tokenize(text string) (statement Tokens, written string, err error) {
 		switch {
 		case kind == sqllex.Space:
 		case kind == sqllex.Unclosed:
-			return nil, "", errUnclosed(next.Text)
+			return nil, errUnclosed(next.Text)
 		case next.Is(";") && len(statement) == 0:
-			start, end = at, at
+			end = at
 		case next.Is(";"):
 			hasEnded = true
 		case hasEnded:
-			return nil, "", errorf("42601", "cannot insert multiple commands into a prepared statement")
+			return nil, errorf("42601", "cannot insert multiple commands into a prepared statement")
 		default:
 			if next, err = next.withCheckedEscapes(); err != nil {
-				return nil, "", err
+				return nil, err
 			}
 			statement = append(statement, next)
 			end = at
 		}
 	}
-	return statement, text[start:end], nil
+	return statement, nil
 }
 
 // withCheckedEscapes also joins the parts of a continued string, for DuckDB.
