@@ -52,8 +52,10 @@ func (n *jobStage) newSQL(workers *sqlpool.Pool, names *sqlwrite.UnfinishedNames
 
 // openSQL runs the SQL workers, the loads and the views.
 func (n *listenerStage) openSQL(ctx context.Context, finished func(call, code string, took time.Duration), actions map[string]flightserver.Action) {
+	constants := flightserver.NewAction("Read the constants of a statement for their columns: {name, constants, ...}", n.sql.Writes().ReadConstants)
+	actions[sqlwrite.ActionReadConstants] = constants
 	if n.sqlWorkers != nil {
-		n.serveSQLWorkers(finished)
+		n.serveSQLWorkers(finished, constants)
 		if n.clustered {
 			n.sqlWorkers.Monitor(ctx)
 		}
@@ -122,10 +124,9 @@ func (n *jobStage) newSQLWorkers() *sqlpool.Pool {
 }
 
 // serveSQLWorkers starts the Flight server through which the workers read.
-func (n *listenerStage) serveSQLWorkers(finished func(call, code string, took time.Duration)) {
+func (n *listenerStage) serveSQLWorkers(finished func(call, code string, took time.Duration), constants flightserver.Action) {
 	pool := n.sqlWorkers
 	catalog := flightserver.NewAction("Get the tables of PostgreSQL's catalog: {known}", sqlsession.CatalogTables(n.tableService))
-	constants := flightserver.NewAction("Read the constants of a statement for their columns: {name, constants, ...}", n.sql.Writes().ReadConstants)
 	reads := flightserver.NewForWorkers(flightserver.Options{
 		Tables: n.tableService, Meta: n.meta, Memory: n.memory, Finished: finished, Log: n.log,
 		ServerOptions: grpcauth.DelegateOptions(n.security.Quotas()),

@@ -71,6 +71,10 @@ func TestFlightSQLThroughADBC(t *testing.T) {
 	newWorkspace(t).run(install.Python("sql/test_adbc.py"))
 }
 
+func TestAConstantMeansTheSameInFlightSQLAndInDBSQL(t *testing.T) {
+	newWorkspace(t).run(install.Python("sql/test_constants.py"))
+}
+
 func TestFlightSQLThroughSQLAlchemy(t *testing.T) {
 	newWorkspace(t).run(install.Python("sql/test_sqlalchemy.py"))
 }

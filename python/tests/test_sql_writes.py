@@ -351,6 +351,17 @@ class SQLWriteTest(ServerTest):
         self.rows(r"insert into @ values ('\x00\xff', '{}')")
         self.assertEqual(self.rows("from @"), [(b"\x00\xff", [])])
 
+    def test_the_server_reads_more_constants_than_fit_one_request(self) -> None:
+        self.db.create_table(self.name, {"id": pa.int64(), "tags": pa.list_(pa.string())})
+        tags = [[str(n), "x" * 200_000] for n in range(50)]
+        self.rows("insert into @ values " + ", ".join(f"({n}, '{{{','.join(each)}}}')" for n, each in enumerate(tags)))
+        self.assertTrue(self.rows("select tags from @ order by id") == [(each,) for each in tags])
+
+    def test_a_parameter_is_read_for_each_of_its_columns(self) -> None:
+        self.db.create_table(self.name, {"id": pa.int64(), "tags": pa.list_(pa.string()), "note": pa.string()}, primary_key="id")
+        self.rows("insert into @ values (1, $Given, $given)", {"given": "{x,y}"})
+        self.assertEqual(self.rows("update @ set tags = ? where note = ? returning *", ["{z}", "{x,y}"]), [(1, ["z"], "{x,y}")])
+
     def test_what_cannot_be_done_as_written_changes_nothing(self) -> None:
         self.db.write(self.name, {"k": [1]}, primary_key="k")
         for statement, reason in {

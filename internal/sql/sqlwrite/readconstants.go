@@ -16,10 +16,10 @@ import (
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 )
 
-// ActionReadConstants takes [Constants] and returns [ConstantValues]. Only SQL workers can call it.
+// ActionReadConstants takes [Constants] and returns [ConstantValues]. SQL workers and the Python package call it.
 const ActionReadConstants = "read_constants"
 
-// Constants are the values that a statement assigns to columns, as _server/worker/constants.py finds them.
+// Constants are the values that a statement assigns to columns, as _engine/write/constants.py finds them.
 type Constants struct {
 	// Name is the name of the table.
 	Name string `json:"name"`
@@ -49,7 +49,7 @@ type ConstantValues struct {
 	SQLState string `json:"sqlstate,omitempty"`
 }
 
-// ReadConstants gives the constants of a worker's statement the values that they have in a statement without a worker.
+// ReadConstants gives the constants of a statement that DuckDB runs the values that they have in a statement without a worker.
 // It needs the right to describe the table.
 func (s *Service) ReadConstants(ctx context.Context, c Constants) (ConstantValues, error) {
 	t, err := s.table(ctx, c.Name)

@@ -42,6 +42,7 @@ from tidemark._engine.syntax.target import (
 )
 from tidemark._engine.write.assigned import with_defaults
 from tidemark._engine.write.change import ROWS, Change, parse_change
+from tidemark._engine.write.constants import with_read_constants
 from tidemark._engine.write.insert import Write, store
 from tidemark._engine.write.view import changed_settings, standalone_query, with_column_names
 
@@ -56,7 +57,7 @@ from .names import (
     with_constraints,
     with_own_listings,
 )
-from .parameters import exact_parameters
+from .parameters import exact_parameters, texts_by_name
 from .plainviews import PlainView, PlainViews, named_views, with_sources
 from .reads import Opener, Reads, mentions
 from .result import Rows
@@ -263,6 +264,12 @@ class Engine:
             return Write(target, name, None, reads_table)
         return Write(target, name, self.catalog.open_table(name)[0], reads_table)
 
+    def _find_write_with(self, statement: Statement, parameters: Any, frames: Mapping[str, Any]) -> Write | Change | None:
+        """Is `find_write` for a statement whose constants the server has not read yet."""
+        if changed_table(statement):
+            statement = with_read_constants(self, statement, texts=texts_by_name(parameters))
+        return self.find_write(statement, frames)
+
     def tables_for(self, statement: Statement) -> Tables:
         """Lists all of the caller's tables only if a statement may read some that it does not name."""
         with self._lock:
@@ -383,7 +390,7 @@ class Engine:
                     raise
                 # Clients that repeat their statements in step would meet again.
                 time.sleep(random.uniform(0, min(2 * (time.monotonic() - began), _MAX_PAUSE_SECONDS)))
-                again = None if may_read_stream else self.find_write(statement, frames)
+                again = None if may_read_stream else self._find_write_with(statement, parameters, frames)
                 if again is None:
                     raise AbortedError(str(error)) from None
                 write = again
@@ -410,7 +417,7 @@ class Engine:
         self, statement: Statement, parameters: Any, frames: Mapping[str, Any], change: Change | None = None
     ) -> duckdb.DuckDBPyRelation:
         """change is the one whose query the statement is. Its table may be outdated, so that it can be mended, and no value may be cut."""
-        if write := self.find_write(statement, frames):
+        if write := self._find_write_with(statement, parameters, frames):
             return self._write(statement, write, parameters, frames)
         if statement.keyword(0) in _TRANSACTION_WORDS:
             self._has_begun = _TRANSACTION_WORDS[statement.keyword(0)]

@@ -32,6 +32,21 @@ def by_name(parameters: Any) -> dict[str, Any]:
     return {str(number): value for number, value in enumerate(parameters or (), 1)}
 
 
+def texts_by_name(parameters: Any) -> dict[str, str]:
+    """Is `by_name` for the values that are text."""
+    if not isinstance(parameters, Mapping | list | tuple):
+        return {}
+    values = {name: _unwrapped(value) for name, value in by_name(parameters).items()}
+    texts = {name: value.as_py() if isinstance(value, pa.StringScalar) else value for name, value in values.items()}
+    return {name: text for name, text in texts.items() if isinstance(text, str)}
+
+
+def _unwrapped(value: Any) -> Any:
+    while isinstance(value, pa.UnionScalar | pa.DictionaryScalar | pa.RunEndEncodedScalar) and value.is_valid:
+        value = value.value
+    return value
+
+
 def _exact(cursor: duckdb.DuckDBPyConnection, value: Any, report_cut: Callable[[str], None]) -> Any:
     if isinstance(value, Decimal) and value.is_finite():
         if len(f"{value.copy_abs():f}".lstrip("0").replace(".", "")) > MAX_DIGITS:  # DuckDB would make it a float
@@ -39,8 +54,7 @@ def _exact(cursor: duckdb.DuckDBPyConnection, value: Any, report_cut: Callable[[
         return value
     if has_nanoseconds(value):
         value = from_values([value], None)[0]
-    while isinstance(value, pa.UnionScalar | pa.DictionaryScalar | pa.RunEndEncodedScalar) and value.is_valid:
-        value = value.value
+    value = _unwrapped(value)
     if not isinstance(value, pa.Scalar):
         return value
     if not value.is_valid:

@@ -20,9 +20,9 @@ from tidemark._engine.syntax.tree import type_name
 from tidemark._engine.tables import full_name
 from tidemark._engine.write.casts import TextColumn
 from tidemark._engine.write.change import Change
+from tidemark._engine.write.constants import with_read_constants
 from tidemark._engine.write.insert import Write
 from tidemark._engine.write.view import with_column_names
-from tidemark._server.worker.constants import with_read_constants
 from tidemark._server.worker.plainviews import POSTGRES_TYPE, PlainViewWrite
 from tidemark._server.worker.query import Query
 

@@ -16,15 +16,16 @@ from tidemark._engine.checks.hidden import unnamed
 from tidemark._engine.engine import Engine
 from tidemark._engine.errors import NotSupportedError
 from tidemark._engine.names import in_duckdb_terms, may_name_a_catalog
+from tidemark._engine.parameters import texts_by_name
 from tidemark._engine.result import Rows, check_types, rows_of, without_dictionaries
 from tidemark._engine.syntax.clauses import changed_table
 from tidemark._engine.syntax.statement import Statement, split
 from tidemark._engine.syntax.tree import scalar_type_name
 from tidemark._engine.types import readable
 from tidemark._engine.write.change import Change
+from tidemark._engine.write.constants import with_read_constants
 from tidemark._engine.write.insert import Write
 
-from .constants import with_read_constants
 from .plainviews import PlainViewWrite
 
 _CHANGES = {"insert", "update", "delete", "merge", "truncate", "create", "alter", "drop"}
@@ -46,11 +47,20 @@ def _writes_inside_with(statement: Statement) -> bool:
     return any(statement.keyword(at + 1) in ("insert", "update", "delete", "merge") for at in openings)
 
 
+def _texts_of(values: pa.Table | None) -> dict[str, str]:
+    """Returns each text under its column's name and number, since the statement may use either."""
+    if values is None:
+        return {}
+    row = [column[0] for column in values.columns]
+    named = {name: value for name, value in zip(values.column_names, row, strict=True) if not name.isdigit()}
+    return texts_by_name(named) | texts_by_name(row)
+
+
 class Query:
     """Statements of which the last gives the result and gets the parameters. Making one runs the others."""
 
-    def __init__(self, engine: Engine, text: str, change: Change | None = None) -> None:
-        """With change, the text is the translation of that one's query."""
+    def __init__(self, engine: Engine, text: str, change: Change | None = None, values: pa.Table | None = None) -> None:
+        """With change, the text is the translation of that one's query. values are those with which it will run, if they are known."""
         statements = split(text)
         if not statements:
             raise InvalidError(_NO_QUERY)
@@ -59,7 +69,7 @@ class Query:
         for statement in statements[:-1]:
             engine.query(statement.text, None, {})
         if not engine.reads_postgres:  # whose constants were read before the text was translated
-            statements[-1] = with_read_constants(engine, statements[-1])
+            statements[-1] = with_read_constants(engine, statements[-1], texts=_texts_of(values))
         self.write = change or PlainViewWrite.of(engine, statements[-1]) or engine.find_write(statements[-1], {})
         verb = statements[-1].keyword(0)
         if self.write is None and (verb in ("insert", "delete") or changed_table(statements[-1])):

@@ -151,8 +151,8 @@ class Worker:
 
     def _answer(self, engine: Engine, request: dict[str, Any]) -> None:
         session = request.get("postgres")
-        query = PostgresQuery(engine, request["query"], session, self._known) if session else Query(engine, request["query"])
         values = _decoded(request.get("parameters"))
+        query = PostgresQuery(engine, request["query"], session, self._known) if session else Query(engine, request["query"], values=values)
         if query.write is not None and not request.get("may_write"):
             returning = query.returning(values) if request.get("describe") else {}
             self._send(b"W", encode({"command": query.write.command} | returning))
