@@ -103,7 +103,7 @@ def _read(engine: Engine, table: Description, constants: _Constants, parameters:
     values = [{key: each[key] for key in ("oid", "text", "is_inferred")} for each in parameters]
     request: Document = {"name": table.name, "parameters": values, "zone": re.sub("^GMT(?=.*:)", "", zone)}
     request |= {"is_postgres": engine.reads_postgres, "rounds": rounds}
-    found = {}
+    found: dict[tuple[str, str], str] = {}
     for part in _divided(constants):
         try:
             answer = engine.catalog.connection.action(_ACTION, quiet=True, constants=part, **request)
