@@ -283,7 +283,7 @@ func mayMisorderNumbers(values arrow.Array) bool {
 // plan plans a read that has all rows of a statement or none.
 func (o *ordered) plan(ctx context.Context, selection flightrpc.Selection) (*tableservice.Plan, error) {
 	st, plans := o.statement, o.server.tables.Plans
-	selection, err := o.server.atOneMoment(ctx, st, selection)
+	selection, pin, err := o.server.atOneMoment(ctx, st, selection)
 	if err != nil {
 		return nil, err
 	}
@@ -294,7 +294,7 @@ func (o *ordered) plan(ctx context.Context, selection flightrpc.Selection) (*tab
 	if !plan.Table.Schema().Equal(st.table) || (!o.isByKey && !plans.IsSmall(ctx, plan.Table, maxSortedRows)) {
 		return nil, errNotSorted
 	}
-	return plan, plans.Pin(ctx, plan)
+	return plan, pin(ctx, plan)
 }
 
 // readAll returns the matching rows of a small table.

@@ -13,21 +13,23 @@ import (
 )
 
 // atOneMoment makes a selection read all buckets at one moment: that of its transaction, a commit of a captured table's source, or now.
-func (s *Server) atOneMoment(ctx context.Context, st *statement, selection flightrpc.Selection) (flightrpc.Selection, error) {
+// Its plan must be pinned with the returned function.
+func (s *Server) atOneMoment(ctx context.Context, st *statement, selection flightrpc.Selection) (flightrpc.Selection, tableservice.PinFunc, error) {
+	plans := s.tables.Plans
 	if !st.readsNewestRows {
-		captured, err := s.tables.Plans.CaptureOffsets(ctx, flightrpc.OnTables{Names: []string{st.Table}}) // which may also warn
+		captured, err := plans.CaptureOffsets(ctx, flightrpc.OnTables{Names: []string{st.Table}}) // which may also warn
 		if err != nil {
-			return selection, err
+			return selection, nil, err
 		}
 		selection.At = captured.Tables[protocol.FullName(st.Table)]
 	}
 	switch {
 	case st.at != nil:
-		return st.at.Apply(selection), nil
+		return st.at.Apply(selection), plans.Pin, nil
 	case st.readsNewestRows || selection.At != nil:
-		return selection, nil
+		return selection, plans.Pin, nil
 	}
-	return s.tables.Plans.AtOneMoment(ctx, st.Table, selection), nil
+	return selection, plans.PinAtOneMoment, nil
 }
 
 // checkRead is [tableservice.Feeds.CheckRead] for the table of a statement.
@@ -55,11 +57,11 @@ func (s *Server) sendRow(ctx context.Context, st *statement, selection flightrpc
 		if err := s.tables.Feeds.CheckBeforeRead(ctx, st.Table); err != nil {
 			return err
 		}
-		selection, err := s.atOneMoment(ctx, st, selection)
+		selection, pin, err := s.atOneMoment(ctx, st, selection)
 		if err != nil {
 			return err
 		}
-		counted, err := s.tables.Plans.Count(ctx, st.Table, selection)
+		counted, err := s.tables.Plans.CountWith(ctx, st.Table, selection, pin)
 		if err != nil {
 			return err
 		}
@@ -82,11 +84,11 @@ func (s *Server) sendRows(ctx context.Context, st *statement, selection flightrp
 	if err := s.tables.Feeds.CheckBeforeRead(ctx, st.Table); err != nil {
 		return err
 	}
-	selection, err := s.atOneMoment(ctx, st, selection)
+	selection, pin, err := s.atOneMoment(ctx, st, selection)
 	if err != nil {
 		return err
 	}
-	plan, err := s.planWhole(ctx, st.Table, selection)
+	plan, err := s.planWhole(ctx, st.Table, selection, pin)
 	if err != nil {
 		return err
 	}
@@ -107,10 +109,10 @@ func (s *Server) sendRows(ctx context.Context, st *statement, selection flightrp
 }
 
 // planWhole plans a read that has all rows of a statement or none.
-func (s *Server) planWhole(ctx context.Context, table string, selection flightrpc.Selection) (*tableservice.Plan, error) {
+func (s *Server) planWhole(ctx context.Context, table string, selection flightrpc.Selection, pin tableservice.PinFunc) (*tableservice.Plan, error) {
 	plan, err := s.tables.Plans.Plan(ctx, table, selection)
 	if err != nil || tablecatalog.IsTopic(protocol.FullName(table)) {
 		return plan, err
 	}
-	return plan, s.tables.Plans.Pin(ctx, plan)
+	return plan, pin(ctx, plan)
 }

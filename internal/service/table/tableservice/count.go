@@ -36,6 +36,11 @@ func (s *Plans) CountRows(ctx context.Context, body flightrpc.CountRows) (protoc
 // Count returns the number of rows that a read would return. The leaders of the buckets count them, and without a filter
 // the offsets of a table's log tell the number. It needs the right to read.
 func (s *Plans) Count(ctx context.Context, name string, selection flightrpc.Selection) (protocol.Counted, error) {
+	return s.CountWith(ctx, name, selection, s.Pin)
+}
+
+// CountWith is [Plans.Count] with a choice of how the read is pinned.
+func (s *Plans) CountWith(ctx context.Context, name string, selection flightrpc.Selection, pin PinFunc) (protocol.Counted, error) {
 	if err := s.access.authorize(ctx, flightrpc.OpScan, name); err != nil {
 		return protocol.Counted{}, err
 	}
@@ -46,7 +51,7 @@ func (s *Plans) Count(ctx context.Context, name string, selection flightrpc.Sele
 	if err := s.access.authorize(ctx, flightrpc.OpScan, name); err != nil { // the plan has brought this node up to date
 		return protocol.Counted{}, err
 	}
-	if err := s.Pin(ctx, p); err != nil {
+	if err := pin(ctx, p); err != nil {
 		return protocol.Counted{}, err
 	}
 	total := protocol.Counted{ScanCounters: p.counters}

@@ -55,6 +55,7 @@ type FoundTable struct {
 
 // FindTables saves a query the list of all tables, and a call for each of its own.
 func (s *Plans) FindTables(ctx context.Context, body FindTables) (FoundTables, error) {
+	began := s.seen.mark(s.meta.View())
 	isCurrent := s.access.catchUp(ctx)
 	views, err := s.listing.currentPlainViews(ctx, append([]string{}, body.Names...), isCurrent)
 	if err != nil {
@@ -76,13 +77,13 @@ func (s *Plans) FindTables(ctx context.Context, body FindTables) (FoundTables, e
 	found.Names = slices.Compact(found.Names)
 	if isCurrent && len(matching) <= maxDescribed {
 		// The caller gets an error from describe_table or capture_offsets, if it concerns a table that the query reads.
-		found.Described, found.Captured, _ = s.describeForQuery(ctx, matching, body)
+		found.Described, found.Captured, _ = s.describeForQuery(ctx, matching, body, began)
 		found.Fingerprint = s.fingerprint(found)
 	}
 	return found, nil
 }
 
-func (s *Plans) describeForQuery(ctx context.Context, names []string, body FindTables) ([]FoundTable, *CaptureOffsets, error) {
+func (s *Plans) describeForQuery(ctx context.Context, names []string, body FindTables, began roundStart) ([]FoundTable, *CaptureOffsets, error) {
 	described := make([]FoundTable, len(names))
 	for i, name := range names {
 		t, omitted, err := s.listing.describeNewest(name, body.MaxBuckets)
@@ -93,33 +94,72 @@ func (s *Plans) describeForQuery(ctx context.Context, names []string, body FindT
 			Table: t, OmittedBuckets: omitted, SQLColumns: s.feeds.SQLColumns(name), ReadWarnings: s.feeds.ReadWarnings(ctx, name),
 		}
 	}
-	offsetsOf := s.QueryOffsets
-	if body.onlyCompares {
-		offsetsOf = s.CaptureOffsets
-	}
-	captured, err := offsetsOf(ctx, flightrpc.OnTables{Names: names})
+	captured, err := s.CaptureOffsets(ctx, flightrpc.OnTables{Names: names})
 	if err != nil {
 		return nil, nil, err
 	}
 	if body.SmallRows > 0 {
-		ctx, cancel := context.WithTimeout(ctx, versionTimeout)
-		defer cancel()
-		for i, t := range described {
-			if t.OmittedBuckets > 0 {
-				continue
-			}
-			at := captured.Tables[t.Name]
-			if moment, has := captured.Moment.Tables[t.Name]; has {
-				if len(moment.At) != len(t.Buckets) { // it has got or lost a partition meanwhile
-					continue
-				}
-				at = moment.At
-			}
-			described[i].version = s.versionOf(ctx, t.Table, at)
-			if described[i].version.isSmall(body.SmallRows) {
-				described[i].Small = described[i].version
-			}
+		s.findVersions(ctx, described, captured.Tables)
+	}
+	if others := captured.uncaptured(names); !body.onlyCompares && needsMoment(s.meta.View(), others) {
+		var isMoment bool
+		if captured.Moment, isMoment = s.momentOfVersions(described, others, began); !isMoment {
+			captured.Moment = s.momentOf(ctx, others)
+			s.moveVersions(ctx, described, captured.Moment)
+		}
+	}
+	for i, t := range described {
+		if t.version.isSmall(body.SmallRows) {
+			described[i].Small = t.version
 		}
 	}
 	return described, &captured, nil
+}
+
+// findVersions sets the version of each table that is described whole. at has the offsets of some, by their full names.
+func (s *Plans) findVersions(ctx context.Context, described []FoundTable, at map[string][]protocol.BucketOffset) {
+	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
+	defer cancel()
+	for i, t := range described {
+		if t.OmittedBuckets == 0 {
+			described[i].version = s.versionOf(ctx, t.Table, at[t.Name])
+		}
+	}
+}
+
+// momentOfVersions takes the calls for the versions of some tables as a first round, which is enough if no bucket has grown.
+func (s *Plans) momentOfVersions(described []FoundTable, names []string, began roundStart) (_ Moment, isMoment bool) {
+	m := Moment{Tables: map[string]TableAt{}}
+	var ends []bucketEnd
+	for _, t := range described {
+		if v := t.version; v != nil && !v.isApplying && slices.Contains(names, t.Name) {
+			m.Tables[t.Name] = TableAt{At: v.At, AtCommit: &v.lastCommit}
+			ends = append(ends, endsAt(v.At)...)
+		}
+	}
+	return m, s.seen.hadBefore(began, ends) && len(m.Tables) == len(names)
+}
+
+// moveVersions replaces the versions that have other offsets than a moment.
+func (s *Plans) moveVersions(ctx context.Context, described []FoundTable, m Moment) {
+	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
+	defer cancel()
+	for i, t := range described {
+		moment, has := m.Tables[t.Name]
+		if !has || t.version == nil || slices.Equal(endsAt(moment.At), endsAt(t.version.At)) {
+			continue
+		}
+		described[i].version = nil
+		if len(moment.At) == len(t.Buckets) { // otherwise it has got or lost a partition meanwhile
+			described[i].version = s.versionOf(ctx, t.Table, moment.At)
+		}
+	}
+}
+
+func endsAt(offsets []protocol.BucketOffset) []bucketEnd {
+	ends := make([]bucketEnd, len(offsets))
+	for i, at := range offsets {
+		ends[i] = bucketEnd{id: bucketID(at.Bucket), offset: at.Offset}
+	}
+	return ends
 }

@@ -21,10 +21,12 @@ import (
 const (
 	// maxMomentBuckets keeps the offsets of a table within the size of a request.
 	maxMomentBuckets = 1 << 15
-	// endsTimeout bounds each round of calls, since a bucket that does not answer must fail only the reads that need it.
+	// endsTimeout bounds each round of calls of a query, since a bucket that does not answer must fail only the reads that need it.
 	endsTimeout = 2 * time.Second
 	// loadGapWait is how long a query looks for a moment at which no load appends to any of its tables.
 	loadGapWait = 5 * time.Second
+	// roundsWithoutClock is how often a query asks for ends that may still grow, before it goes by commit times.
+	roundsWithoutClock = 2
 )
 
 // TableAt has the fields of a [flightrpc.Selection] that read a table at a moment. If At is empty, the table had no rows.
@@ -56,35 +58,18 @@ func (s *Plans) QueryOffsets(ctx context.Context, body flightrpc.OnTables) (Capt
 	if err != nil || body.Forwarded {
 		return offsets, err
 	}
-	var others []string
-	for _, name := range body.Names {
-		if full := protocol.FullName(name); offsets.Tables[full] == nil {
-			others = append(others, full)
-		}
-	}
-	offsets.Moment = s.momentOf(ctx, others)
+	offsets.Moment = s.momentOf(ctx, offsets.uncaptured(body.Names))
 	return offsets, nil
 }
 
-// AtOneMoment makes a selection read all buckets of its table at one moment. It needs the right to describe the table.
-func (s *Plans) AtOneMoment(ctx context.Context, name string, selection flightrpc.Selection) flightrpc.Selection {
-	name = protocol.FullName(name)
-	if t, exists := s.meta.View().Table(name); !exists || countBuckets(t, 1) < 2 {
-		return selection
-	}
-	if selection.Filter != "" {
-		if p, err := s.Plan(ctx, name, selection); err != nil || len(p.Tickets) < 2 { // the read reports the error
-			return selection
+// uncaptured returns the full names of those tables that have no offsets.
+func (o CaptureOffsets) uncaptured(names []string) (others []string) {
+	for _, name := range names {
+		if full := protocol.FullName(name); o.Tables[full] == nil {
+			others = append(others, full)
 		}
 	}
-	moment := s.momentOf(ctx, []string{name})
-	if at, has := moment.Tables[name]; has {
-		return at.Apply(selection)
-	}
-	if text, isMissed := moment.Missed[name]; isMissed {
-		warning.Add(ctx, "%s", text)
-	}
-	return selection
+	return others
 }
 
 // countBuckets stops counting above a limit.
@@ -98,28 +83,36 @@ func countBuckets(t *meta.Table, limit int) (count int) {
 	return count
 }
 
+// needsMoment reports whether a query of some full names reads several buckets, and all nodes can read those at a moment.
+func needsMoment(view *meta.State, names []string) bool {
+	if view.Level() < meta.LevelRelease0120 { // a node of release 0.11.0 refuses at_commit
+		return false
+	}
+	parts := 0
+	for _, name := range names {
+		if t, exists := view.Table(name); exists {
+			parts += max(countBuckets(t, 1), 1) // a table without a bucket may get one
+		}
+	}
+	return parts > 1
+}
+
 // momentOf takes full names, and checks no rights. It leaves out topics, and returns nothing for a single bucket, which needs no offset.
 func (s *Plans) momentOf(ctx context.Context, names []string) (m Moment) {
 	view := s.meta.View()
-	if view.Level() < meta.LevelRelease0120 { // a node of release 0.11.0 refuses at_commit
+	if !needsMoment(view, names) {
 		return m
 	}
 	var tables, fitting []string
-	buckets := 0
 	for _, name := range names {
 		t, exists := view.Table(name)
 		if !exists {
 			continue
 		}
 		tables = append(tables, name)
-		count := countBuckets(t, maxMomentBuckets)
-		buckets += count
-		if count <= maxMomentBuckets {
+		if countBuckets(t, maxMomentBuckets) <= maxMomentBuckets {
 			fitting = append(fitting, name)
 		}
-	}
-	if len(tables) < 2 && buckets < 2 {
-		return m
 	}
 	c := s.cutBetweenLoads(ctx, fitting, false)
 	m = Moment{Tables: map[string]TableAt{}, Missed: map[string]string{}}
@@ -189,19 +182,28 @@ func (t tableEnds) offsets() []protocol.BucketOffset {
 // cut has the ends of some tables, by their names.
 type cut struct {
 	tables map[string]tableEnds
-	// before and after are the metadata from either side of the moment. ms is its time since 1970, or 0 if that was not needed.
+	// before and after are the metadata from either side of the moment, and ms is its time since 1970. Only a snapshot can rely on them.
 	before, after *meta.State
 	ms            int64
 }
 
 // cutBetweenLoads returns the ends at one moment during the call. It leaves out the tables for which it cannot tell them.
-func (s *Plans) cutBetweenLoads(ctx context.Context, names []string, needsTime bool) cut {
-	deadline := time.Now().Add(loadGapWait)
+//
+// A query can do without the moment of a table, and a snapshot cannot. So with isSnapshot it waits for as long as a read of the table
+// would: for buckets that open after a restart or a move, and for the load of a statement that was interrupted.
+func (s *Plans) cutBetweenLoads(ctx context.Context, names []string, isSnapshot bool) cut {
+	var deadline time.Time
 	for tries := 1; ; tries++ {
 		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-			return s.access.CheckNoInterruptedLoad(ctx, name) != nil || s.access.awaitLoadsToRead(ctx, name) != nil
+			if !isSnapshot && s.access.CheckNoInterruptedLoad(ctx, name) != nil {
+				return true
+			}
+			return s.access.awaitLoadsToRead(ctx, name) != nil
 		})
-		c := s.tryCut(ctx, names, needsTime)
+		c := s.tryCut(ctx, names, isSnapshot)
+		if tries == 1 {
+			deadline = time.Now().Add(loadGapWait)
+		}
 		names = slices.Collect(maps.Keys(c.tables))
 		maps.DeleteFunc(c.tables, func(_ string, t tableEnds) bool { return !t.isWhole })
 		if len(c.tables) == len(names) || tries == maxPinTries || time.Now().After(deadline) {
@@ -210,30 +212,50 @@ func (s *Plans) cutBetweenLoads(ctx context.Context, names []string, needsTime b
 	}
 }
 
-// tryCut needs no clock if two rounds find the same ends, since all buckets had them between those rounds.
-func (s *Plans) tryCut(ctx context.Context, names []string, needsTime bool) cut {
-	first := s.readEnds(ctx, names)
-	if !needsTime {
-		second := s.readEndsAgain(ctx, first)
-		if maps.EqualFunc(first.tables, second.tables, func(a, b tableEnds) bool { return slices.Equal(a.ends, b.ends) }) {
-			return second
+// tryCut needs no clock if a round finds ends that the buckets already had before it. A snapshot always needs the time.
+func (s *Plans) tryCut(ctx context.Context, names []string, isSnapshot bool) cut {
+	var earlier cut
+	timeout := endsTimeout
+	if isSnapshot {
+		timeout = CallTimeout
+		earlier = s.readEnds(ctx, names, timeout)
+	} else {
+		for range roundsWithoutClock {
+			began := s.seen.mark(s.meta.View())
+			earlier = s.readEnds(ctx, names, timeout)
+			if s.seen.hadBefore(began, earlier.allEnds()) {
+				return earlier
+			}
+			names = slices.Collect(maps.Keys(earlier.tables))
 		}
-		first = second
 	}
-	// Commit times have whole milliseconds. Whatever is acknowledged by now is older than the next one, and nothing that begins after it.
-	now := s.now()
-	next := now.Truncate(time.Millisecond).Add(time.Millisecond)
-	time.Sleep(next.Sub(now))
-	c := s.readEndsAgain(ctx, first)
-	c.ms = next.UnixMilli()
-	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
+	ms := s.awaitNextMillisecond()
+	c := s.readEndsAgain(ctx, earlier, timeout)
+	c.ms = ms
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for name, t := range c.tables {
-		if t.isWhole && s.moveBack(ctx, t.ends, first.tables[name].ends, c.ms) != nil {
+		if t.isWhole && s.moveBack(ctx, t.ends, earlier.tables[name].ends, c.ms) != nil {
 			delete(c.tables, name)
 		}
 	}
 	return c
+}
+
+func (c cut) allEnds() (ends []bucketEnd) {
+	for _, t := range c.tables {
+		ends = append(ends, t.ends...)
+	}
+	return ends
+}
+
+// awaitNextMillisecond returns the time since 1970. Commit times have whole milliseconds, so whatever was acknowledged before the call
+// is older, and nothing that begins after it.
+func (s *Plans) awaitNextMillisecond() (ms int64) {
+	now := s.now()
+	next := now.Truncate(time.Millisecond).Add(time.Millisecond)
+	time.Sleep(next.Sub(now))
+	return next.UnixMilli()
 }
 
 // moveBack sets ends to those at a time. Whatever a leader's clock says, it stays at or above the earlier ends.
@@ -261,8 +283,8 @@ func (s *Plans) moveBack(ctx context.Context, ends, earlier []bucketEnd, ms int6
 }
 
 // readEndsAgain is [Plans.readEnds] for the tables of an earlier round. One is whole only if no load lies between both rounds.
-func (s *Plans) readEndsAgain(ctx context.Context, earlier cut) cut {
-	c := s.readEnds(ctx, slices.Collect(maps.Keys(earlier.tables)))
+func (s *Plans) readEndsAgain(ctx context.Context, earlier cut, timeout time.Duration) cut {
+	c := s.readEnds(ctx, slices.Collect(maps.Keys(earlier.tables)), timeout)
 	c.before = earlier.after
 	for name, t := range c.tables {
 		was := earlier.tables[name]
@@ -273,10 +295,10 @@ func (s *Plans) readEndsAgain(ctx context.Context, earlier cut) cut {
 }
 
 // readEnds returns ends that the buckets had at different times during the call.
-func (s *Plans) readEnds(ctx context.Context, names []string) cut {
+func (s *Plans) readEnds(ctx context.Context, names []string, timeout time.Duration) cut {
 	isCurrent := s.access.catchUp(ctx)
 	c := cut{tables: map[string]tableEnds{}, after: s.meta.View()}
-	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var collecting sync.Mutex
 	var calls errgroup.Group

@@ -1,8 +1,10 @@
 package tableservice
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -10,12 +12,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 func (r *rig) rowsOf(selection flightrpc.Selection) []string {
 	return strings.Fields(r.read(selection))
+}
+
+// now returns a selection of the rows that t has now.
+func (r *rig) now() flightrpc.Selection {
+	return r.Plans.momentOf(r.ctx, []string{"default.t"}).Tables["default.t"].Apply(flightrpc.Selection{})
 }
 
 // cutBesideWrites takes the ends of t while a row arrives just before the moment and two others after it. The reader's clock is ahead
@@ -56,7 +65,7 @@ func TestAReadAtAMomentGetsNewerRowsRatherThanAnError(t *testing.T) {
 		run(t, options, func(t *testing.T, r *rig) {
 			w := r.tableWriter()
 			r.write(w, "[1,1] [2,1]")
-			then := r.Plans.AtOneMoment(r.ctx, "t", flightrpc.Selection{})
+			then := r.now()
 			r.write(w, "[1,2] [3,1]")
 			require.ElementsMatch(t, []string{"[1,1]", "[2,1]"}, r.rowsOf(then))
 			count, err := r.countAt(then)
@@ -78,7 +87,7 @@ func TestVersionedDeletesCanBeReadAtAMomentUntilARowIsDeleted(t *testing.T) {
 	run(t, options, func(t *testing.T, r *rig) {
 		w := r.tableWriter()
 		r.write(w, "[1,1]")
-		then := r.Plans.AtOneMoment(r.ctx, "t", flightrpc.Selection{})
+		then := r.now()
 		r.write(w, "[1,2]")
 		require.Equal(t, "[1,1]", r.read(then))
 		r.write(r.writer(flightrpc.Put{Op: flightrpc.OpAppendTable, Path: []string{"t"}, Delete: true}), "[1,3]")
@@ -180,7 +189,7 @@ func TestAReadWarnsOnlyIfItGetsRowsFromAfterItsMoment(t *testing.T) {
 		run(t, options, func(t *testing.T, r *rig) {
 			w := r.tableWriter()
 			r.write(w, "[1,1]")
-			then := r.Plans.AtOneMoment(r.ctx, "t", flightrpc.Selection{})
+			then := r.now()
 			r.write(w, "[1,2]")
 			require.Equal(t, []int{0, 0, 0}, r.warningsOf(then), cause)
 			happen(r)
@@ -193,10 +202,131 @@ func TestAPlanWarnsIfItGivesUpItsMoment(t *testing.T) {
 	run(t, keyedByDay, func(t *testing.T, r *rig) {
 		w := r.tableWriter()
 		r.write(w, "[1,1] [2,1]")
-		then := r.Plans.AtOneMoment(r.ctx, "t", flightrpc.Selection{})
+		then := r.now()
 		r.write(w, "[1,2]")
 		r.trimAll()
 		then.AtCommit = new(*then.AtCommit + 1) // as if a load had committed since
 		require.Equal(t, []int{1, 1, 0}, r.warningsOf(then))
 	})
+}
+
+// beforeEachCall returns a context in which f runs whenever a right is checked, as it is before a bucket is asked for its end.
+func (r *rig) beforeEachCall(f func()) context.Context {
+	return auth.NewContext(r.ctx, &auth.Session{Principal: auth.User("u"), Authorizer: &auth.Authorizer{
+		ACLs: func() *auth.Index { return auth.NewIndex(nil) },
+		IsSuper: func(string) bool {
+			f()
+			return true
+		},
+	}})
+}
+
+// query plans a read of t, as a query of that table alone does.
+func (r *rig) query(ctx context.Context) *Plan {
+	p, err := r.Plans.Plan(ctx, "t", flightrpc.Selection{})
+	require.NoError(r.t, err)
+	require.NoError(r.t, r.Plans.PinAtOneMoment(ctx, p))
+	return p
+}
+
+func (r *rig) rowsOfPlan(p *Plan) (rows []string) {
+	require.NoError(r.t, r.Scans.Read(r.ctx, p, func(batch arrow.RecordBatch, _ protocol.Batch) error {
+		rows = append(rows, strings.Fields(arrowtest.Text(batch))...)
+		return nil
+	}))
+	return rows
+}
+
+func TestAQueryOfOneTableHasNoRowWithoutTheEarlierOnes(t *testing.T) {
+	for _, options := range []protocol.Options{logByDay, keyedByDay} {
+		run(t, options, func(t *testing.T, r *rig) {
+			w := r.tableWriter()
+			var written []string
+			turn := make(chan struct{}, 1)
+			writeNext := func() {
+				turn <- struct{}{}
+				defer func() { <-turn }()
+				r.node.Jump(time.Millisecond)
+				written = append(written, fmt.Sprintf("[%d,%d]", len(written)%3, len(written)))
+				r.write(w, written[len(written)-1])
+			}
+			r.Plans.now = func() time.Time { // which a log's pin asks before each bucket
+				writeNext()
+				return r.node.Now()
+			}
+			for range 3 {
+				writeNext()
+			}
+			for range 10 {
+				acknowledged := len(written)
+				p := r.query(r.beforeEachCall(writeNext))
+				writeNext()
+				rows := r.rowsOfPlan(p)
+				require.GreaterOrEqual(t, len(rows), acknowledged)
+				require.Less(t, len(rows), len(written))
+				require.ElementsMatch(t, written[:len(rows)], rows)
+			}
+		})
+	}
+}
+
+func TestAQueryAsksBucketsAgainOnlyIfTheyHaveGrownSinceTheLastOne(t *testing.T) {
+	for _, options := range []protocol.Options{logByDay, keyedByDay} {
+		run(t, options, func(t *testing.T, r *rig) {
+			w := r.tableWriter()
+			for n, query := range []func(){
+				func() { r.query(r.ctx) },
+				func() { require.Len(t, r.now().At, 2) },
+				func() {
+					found, err := r.Plans.FindTables(r.ctx, FindTables{Names: []string{"t"}, SmallRows: 100})
+					require.NoError(t, err)
+					require.Len(t, found.Described[0].Small.At, 2)
+					require.Equal(t, found.Described[0].Small.At, found.Captured.Moment.Tables["default.t"].At)
+				},
+			} {
+				r.write(w, fmt.Sprintf("[1,%d] [2,%d]", n, n))
+				for _, want := range []int{2, 1, 1} {
+					before := r.Plans.seen.rounds
+					query()
+					require.EqualValues(t, want, r.Plans.seen.rounds-before, "query %d", n)
+				}
+			}
+		})
+	}
+}
+
+func TestAnEndThatAnotherQueryHasFoundMeanwhileDoesNotSaveARound(t *testing.T) {
+	run(t, logByDay, func(t *testing.T, r *rig) {
+		r.write(r.tableWriter(), "[1,1] [2,1]")
+		seen := &r.Plans.seen
+		began := seen.mark(r.node.Meta.View())
+		ends := r.query(r.ctx).ends
+		require.False(t, seen.hadBefore(began, ends))
+		require.True(t, seen.hadBefore(seen.mark(r.node.Meta.View()), ends))
+	})
+}
+
+func TestASnapshotWaitsForBucketsThatAQueryLeavesOut(t *testing.T) {
+	for _, options := range []protocol.Options{logByDay, keyedByDay} {
+		run(t, options, func(t *testing.T, r *rig) {
+			w := r.tableWriter()
+			r.write(w, "[1,1] [2,1]")
+			var isOpening atomic.Bool
+			ctx := r.beforeEachCall(func() {
+				if isOpening.Swap(false) {
+					time.Sleep(5 * endsTimeout)
+				}
+			})
+			isOpening.Store(true)
+			require.Len(t, r.Plans.momentOf(ctx, []string{"default.t"}).Missed, 1)
+
+			isOpening.Store(true)
+			sn, err := r.Plans.NewReadSnapshot(ctx, []string{"default.t"}, true)
+			require.NoError(t, err)
+			r.write(w, "[1,2]")
+			at, err := sn.At(r.ctx, "default.t")
+			require.NoError(t, err)
+			require.ElementsMatch(t, []string{"[1,1]", "[2,1]"}, r.rowsOf(at.Apply(flightrpc.Selection{})))
+		})
+	}
 }

@@ -51,6 +51,7 @@ func (s *Plans) needsWholeLoads(p *Plan) bool {
 
 // planAgain replaces a plan once the loads that have disturbed it have ended.
 func (s *Plans) planAgain(ctx context.Context, p *Plan) error {
+	began := s.seen.mark(s.meta.View())
 	s.access.catchUp(ctx)
 	if err := s.access.awaitLoadsToRead(ctx, p.Table.Name); err != nil {
 		return err
@@ -66,6 +67,7 @@ func (s *Plans) planAgain(ctx context.Context, p *Plan) error {
 		next.KeepStoredBatches()
 	}
 	*p = *next
+	p.began = began
 	return nil
 }
 
@@ -75,9 +77,12 @@ func (s *Plans) pinCurrentRows(ctx context.Context, p *Plan) (lastCommits []uint
 		return nil, nil
 	}
 	states, err := s.buckets.statesOfRemaining(ctx, p.ticketBuckets())
+	p.ends = make([]bucketEnd, len(states))
 	for i, state := range states {
+		p.ends[i].id = bucketID(p.Tickets[i].Bucket)
 		p.Tickets[i].Planned = &flightrpc.Planned{LastCommit: p.loads.lastCommit}
 		if state != nil {
+			p.ends[i].offset = state.HighWatermark - state.Unapplied
 			p.Tickets[i].Planned.Offset = state.HighWatermark
 			lastCommits = append(lastCommits, state.LastCommit)
 		}
@@ -123,6 +128,12 @@ func (s *Plans) pinRanges(ctx context.Context, p *Plan) (lastCommits []uint64, _
 	}
 	if err := p.checkReached(); err != nil {
 		return nil, err
+	}
+	if s.needsWholeLoads(p) {
+		p.ends = make([]bucketEnd, len(p.Tickets))
+		for i, t := range p.Tickets {
+			p.ends[i] = bucketEnd{id: bucketID(t.Bucket), offset: *t.To}
+		}
 	}
 	p.countPinned()
 	return lastCommits, nil

@@ -34,6 +34,9 @@ type Plan struct {
 	at        map[meta.BucketID]protocol.BucketOffset // nil unless the read is at offsets
 	buckets   []protocol.Placement                    // of the tickets
 	counters  protocol.ScanCounters
+	// ends has those that [Plans.Pin] has found, in the order of the tickets. It is nil for a topic and for a read at offsets.
+	ends  []bucketEnd
+	began roundStart
 }
 
 // Plans turns a read of a table into tickets, fixes their ranges, and counts their rows.
@@ -50,6 +53,7 @@ type Plans struct {
 	tablets *tablethost.Host
 	now     func() time.Time
 	hooks   *Hooks
+	seen    seenEnds
 }
 
 // KeepStoredBatches makes the tickets return each stored batch by itself instead of merging small ones.
@@ -61,6 +65,7 @@ func (p *Plan) KeepStoredBatches() {
 
 // Plan authorizes and checks a read. Its tickets read up to the high watermark that they find; see [Plans.Pin].
 func (s *Plans) Plan(ctx context.Context, name string, selection flightrpc.Selection) (*Plan, error) {
+	began := s.seen.mark(s.meta.View())
 	if err := s.access.authorizeRead(ctx, flightrpc.OpRead, name); err != nil {
 		return nil, err
 	}
@@ -69,6 +74,7 @@ func (s *Plans) Plan(ctx context.Context, name string, selection flightrpc.Selec
 	}
 	p, err := s.plan(ctx, s.nameAt(name, selection.At), selection)
 	if err == nil {
+		p.began = began
 		warning.AddAll(ctx, flightrpc.ChangelogWarnings(p.Table, selection.Timestamp, selection.ToTimestamp))
 	}
 	return p, err

@@ -44,6 +44,9 @@ func (s *Plans) NewReadSnapshot(ctx context.Context, names []string, expectsOthe
 		return nil, err
 	}
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return sn.captured[name] != nil })
+	if expectsOthers {
+		s.awaitInterruptedLoads(ctx)
+	}
 	waiting, cancel := context.WithTimeout(ctx, anyLoadWait)
 	defer cancel()
 	for {
@@ -64,6 +67,15 @@ func (s *Plans) NewReadSnapshot(ctx context.Context, names []string, expectsOthe
 		}
 	}
 	return sn, context.Cause(ctx)
+}
+
+// awaitInterruptedLoads waits for the loads that a restart or a lost node has left unfinished, in whichever table.
+func (s *Plans) awaitInterruptedLoads(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, interruptedLoadWait)
+	defer cancel()
+	view := s.meta.View()
+	loads := slices.DeleteFunc(allAppendingLoads(view), func(l tablecatalog.Load) bool { return !l.IsInterrupted && l.HasLiveNode(view) })
+	_ = s.access.awaitLoads(ctx, loads) // only a read of their tables fails
 }
 
 func allAppendingLoads(view *meta.State) []tablecatalog.Load {
@@ -159,11 +171,7 @@ func (sn *ReadSnapshot) findOffsets(ctx context.Context, name string) ([]protoco
 func (sn *ReadSnapshot) storedEnds(buckets []bucketEnd) []bucketEnd {
 	stored := make([]bucketEnd, len(buckets))
 	for i, each := range buckets {
-		stored[i].id = each.id
-		if b, exists := sn.cut.before.Bucket(each.id); exists {
-			stream, _ := sn.cut.before.Stream(b.Stream)
-			stored[i].offset = stream.End
-		}
+		stored[i] = bucketEnd{id: each.id, offset: storedEnd(sn.cut.before, each.id)}
 	}
 	return stored
 }
@@ -239,7 +247,7 @@ func firstRow(view *meta.State, id meta.BucketID) (int64, error) {
 // Changed returns one of the tables that were asked for if it may have other rows by now, and otherwise "".
 func (sn *ReadSnapshot) Changed(ctx context.Context) (name string) {
 	names := slices.Sorted(maps.Keys(sn.tables))
-	now := sn.plans.readEnds(ctx, names)
+	now := sn.plans.readEnds(ctx, names, CallTimeout)
 	for _, name := range names {
 		at := sn.tables[name]
 		current, isKnown := now.tables[name]

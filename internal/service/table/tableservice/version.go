@@ -31,8 +31,9 @@ type TableVersion struct {
 	// At has the offsets at which a read returns those rows.
 	At []protocol.BucketOffset `json:"at"`
 
-	mostRows  int64
-	needsLake bool // some rows have left the log
+	lastCommit uint64 // of a load
+	mostRows   int64
+	needsLake  bool // some rows have left the log
 	// isApplying means that a read without At may still return older rows.
 	isApplying bool
 }
@@ -64,7 +65,7 @@ func (s *Plans) versionOf(ctx context.Context, t *protocol.Table, at []protocol.
 	if now, exists := view.TableByID(stored.ID); !exists || !hasAllBuckets(t, now) { // a load may have added one
 		return nil
 	}
-	v := &TableVersion{}
+	v := &TableVersion{lastCommit: loads.lastCommit}
 	identity := fmt.Appendln(nil, t.ID, t.CreatedMs, len(t.Schemas), stored.Revision())
 	var epochs []byte
 	for i, state := range states {
