@@ -35,6 +35,7 @@ func (h *heldWrite) version() int64 {
 // hold calls write for a statement that takes effect at the commit.
 func (c *Session) hold(on *call, st *statement, kind writeKind, write writeFunc) error {
 	isFirst := c.tx.held == nil
+	hadSnapshot := c.tx.reads.snapshot != nil // the first statement never fails for its moment
 	err := c.work(on, func() (err error) {
 		b := binding{session: c, statement: st}
 		if b.at, err = c.beginHeldWrite(on.ctx, st, kind); err != nil {
@@ -44,8 +45,10 @@ func (c *Session) hold(on *call, st *statement, kind writeKind, write writeFunc)
 			c.tx.held = c.newHeldWrite(on.ctx, st, kind)
 		}
 		b.transaction = c.tx.held.rows
-		_, err = write(on.ctx, b)
-		return err
+		if _, err = write(on.ctx, b); err != nil || !hadSnapshot {
+			return err
+		}
+		return checkRetained(on.ctx, c.tx.reads.snapshot, b.at)
 	})
 	held := c.tx.held
 	if err != nil && isFirst && (held == nil || held.rows == nil || held.rows.IsEmpty()) {
@@ -68,7 +71,8 @@ var errNoHeldMemory = Errorf("53200", "the open transactions and prepared statem
 func (c *Session) newHeldWrite(ctx context.Context, st *statement, kind writeKind) *heldWrite {
 	if !kind.isDefinition() {
 		on := c.newCall()
-		return &heldWrite{call: on, rows: c.o.SQL.Writes().Begin(on.ctx, c.snapshotOfWrites())}
+		isolation := sqlwrite.Isolation{Snapshot: c.snapshotOfWrites(), IsSerializable: c.isSerializable()}
+		return &heldWrite{call: on, rows: c.o.SQL.Writes().Begin(on.ctx, isolation)}
 	}
 	held := &heldWrite{definition: &binding{session: c, statement: st}, settings: c.settings}
 	if kind == truncation {

@@ -24,6 +24,15 @@ type readSet struct {
 	hasUnpinned bool
 }
 
+// add takes a full name.
+func (r *readSet) add(name string) {
+	if r.tables == nil {
+		r.tables = map[string]bool{}
+	}
+	_, table := protocol.SplitName(name)
+	r.tables[strings.ToLower(table)] = true
+}
+
 func (c *Session) isSerializable() bool {
 	return c.settings.values[transactionIsolation] == "serializable"
 }
@@ -42,6 +51,8 @@ var (
 		"use REPEATABLE READ")
 	errReadAndWrite = Errorf("0A000", "a SERIALIZABLE transaction cannot both read tables and write, since it locks nothing that it reads; "+
 		"use REPEATABLE READ")
+	errAppendAfterRead = Errorf("0A000", "with REPEATABLE READ or SERIALIZABLE, APPEND FROM cannot follow a read, since it takes the newest rows "+
+		"of its source; use INSERT with a query, or READ COMMITTED")
 )
 
 // beginRead must run before a query reads its tables.
@@ -70,6 +81,10 @@ func (c *Session) beginHeldWrite(ctx context.Context, st *statement, kind writeK
 	if !c.repeatsReads() {
 		return nil, nil
 	}
+	appendsFrom := st.Verb == "alter" && st.Tokens.FindOutside("append") != "" && st.Tokens.FindOutside("from") != ""
+	if appendsFrom && (len(c.tx.reads.tables) > 0 || c.tx.reads.hasUnpinned) {
+		return nil, errAppendAfterRead
+	}
 	var names []tableName
 	if !st.Direct.ChangesRows() && st.Verb != "copy" && !kind.isDefinition() {
 		names = namesRead(st.Tokens)
@@ -89,13 +104,28 @@ func (c *Session) beginHeldWrite(ctx context.Context, st *statement, kind writeK
 	return c.readAtSnapshot(ctx, st.Tokens, names, c.tx.reads.snapshot == nil)
 }
 
-// beginWriteAtOnce is [Session.beginHeldWrite] for a write that does not wait.
-func (c *Session) beginWriteAtOnce(ctx context.Context, st *statement, kind writeKind) (map[string]tableservice.TableAt, error) {
+// keepHeldReads runs before a savepoint drops the held write. The client has seen its results, and no commit will check what it has read.
+func (c *Session) keepHeldReads() {
+	held := c.tx.held
+	if !c.isSerializable() || held == nil || held.rows == nil || !held.rows.HasRead() {
+		return
+	}
+	c.tx.reads.add(held.rows.Table())
+}
+
+// beginWriteAtOnce is [Session.beginHeldWrite] for a write that does not wait. isLast says that the commit comes next.
+func (c *Session) beginWriteAtOnce(ctx context.Context, st *statement, kind writeKind, isLast bool) (map[string]tableservice.TableAt, error) {
 	if kind == skippedWrite {
 		return nil, nil
 	}
-	if err := c.checkUnwritten(ctx, st.Tokens); err != nil || c.tx.reads.snapshot == nil {
+	if err := c.checkUnwritten(ctx, st.Tokens); err != nil {
 		return nil, err
+	}
+	if c.tx.reads.snapshot == nil {
+		if isLast || !c.repeatsReads() || c.writesAtOnce() || createsView(st.Tokens) || len(c.tablesNamed(ctx, namesRead(st.Tokens))) == 0 {
+			return nil, nil
+		}
+		return c.readAtSnapshot(ctx, st.Tokens, namesRead(st.Tokens), true) // later statements must read what this one has read
 	}
 	if !c.writesAtOnce() {
 		return c.readAtSnapshot(ctx, st.Tokens, namesRead(st.Tokens), false)
@@ -131,13 +161,9 @@ func (c *Session) readAtSnapshot(ctx context.Context, t tokens, names []tableNam
 	if len(tables) > 0 && !isLenient && reads.snapshot.HasOlderNodes() && c.o.SQL.ForwardsStatements() {
 		return nil, errOlderWorkers
 	}
-	if reads.tables == nil {
-		reads.tables = map[string]bool{}
-	}
 	offsets := map[string]tableservice.TableAt{}
 	for _, name := range slices.DeleteFunc(tables, c.readsNewestRows) {
-		_, table := protocol.SplitName(name)
-		reads.tables[strings.ToLower(table)] = true
+		reads.add(name)
 		var at tableservice.TableAt
 		isKnown := true
 		if isLenient {
@@ -197,13 +223,21 @@ func (c *Session) checkRead(r *rows, outcome error) error {
 	if r.snapshot == nil || r.call.ctx.Err() != nil {
 		return outcome
 	}
-	for name := range r.at {
-		if err := r.snapshot.CheckRetained(r.call.ctx, name); err != nil {
-			return snapshotError(name, err)
-		}
+	if err := checkRetained(r.call.ctx, r.snapshot, r.at); err != nil {
+		return err
 	}
 	if r.next == nil { // it reads no more
 		r.snapshot = nil
 	}
 	return outcome
+}
+
+// checkRetained fails if a statement that has read some tables at a snapshot may have missed rows that are gone.
+func checkRetained(ctx context.Context, snapshot *tableservice.ReadSnapshot, tables map[string]tableservice.TableAt) error {
+	for name := range tables {
+		if err := snapshot.CheckRetained(ctx, name); err != nil {
+			return snapshotError(name, err)
+		}
+	}
+	return nil
 }

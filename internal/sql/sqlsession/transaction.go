@@ -251,6 +251,7 @@ func (c *Session) undoWrites(to savepoint) error {
 		return err
 	}
 	if to.heldVersion < 0 {
+		c.keepHeldReads()
 		c.dropHeld()
 	} else if to.heldVersion != c.tx.held.version() {
 		return Errorf("0A000", "a savepoint between two writes cannot be rolled back to; ROLLBACK undoes both")

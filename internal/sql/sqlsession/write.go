@@ -71,7 +71,7 @@ func (c *Session) admitWrite(st *statement, isLast bool, write writeFunc) error 
 	c.hasSkipped = false
 	var rows int64
 	err := c.work(on, func() error {
-		at, err := c.beginWriteAtOnce(on.ctx, st, kind)
+		at, err := c.beginWriteAtOnce(on.ctx, st, kind, isLast)
 		if err == nil {
 			rows, err = write(on.ctx, binding{session: c, statement: st, at: at})
 		}

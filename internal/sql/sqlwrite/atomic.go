@@ -288,7 +288,7 @@ func (w *atomicWrite) commitLoad() error {
 		return err
 	}
 	if w.keys != nil {
-		if err := w.keys.checkUnchanged(w.eachBatch); err != nil {
+		if err := w.keys.checkCommit(w.eachBatch); err != nil {
 			return err
 		}
 	}
@@ -300,7 +300,7 @@ func (w *atomicWrite) commitLoad() error {
 
 // onlyBucket returns the bucket of held rows that make one batch.
 func (w *atomicWrite) onlyBucket() (_ routing.Target, isOneBatch bool) {
-	if w.isStaged {
+	if w.isStaged || (w.keys != nil && !w.keys.reads.isEmpty()) { // a bucket checks only the keys of the batch
 		return routing.Target{}, false
 	}
 	rows, _ := splitChanges(w.heldRows(), w.hasChanges)

@@ -214,6 +214,9 @@ func (b *batch) openChange(t *tablecatalog.Table, r Request, schema *arrow.Schem
 		c.write, err = b.openPending(t, c.repeatedKey) // its own has taken nothing
 		if err == nil {
 			c.write.keys.addReadAt(r.ReadAt)
+			if b.transaction != nil && b.transaction.isolation.IsSerializable {
+				c.write.keys.reads.addTable() // a worker does not tell which rows it has read
+			}
 			b.changesRows = true
 		}
 	case r.Command != Insert:

@@ -45,16 +45,16 @@ func (cw *constantWrite) changeByKey(ctx context.Context, a *Attempt, session Se
 	if err != nil {
 		return nil, cw.decline(err)
 	}
-	if cw.byKey.deletes || len(assigned) > 0 {
-		if err := s.authorizeRemoval(ctx, t); err != nil {
-			return nil, err
-		}
-	}
 	w, end, err := a.openByKey(ctx, t)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
+	if cw.byKey.deletes || len(assigned) > 0 {
+		if err := s.authorizeRemoval(w.ctx, t); err != nil { // a commit checks the rights of that context again
+			return nil, err
+		}
+	}
 	columns = session.assigned(columns, cw.byKey.conditionColumns())
 	c := &keyedChange{byKey: cw.byKey, write: w, assignedColumns: assigned, states: map[string]*keyState{}}
 	given, err := c.survey(func(visit func(arrow.RecordBatch) error) error { return cw.eachGiven(a, t, columns, sets, visit) })

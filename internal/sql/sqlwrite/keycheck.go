@@ -44,6 +44,7 @@ type keyCheck struct {
 	since  map[routing.Target]int64
 	sorted extsort.Sorter
 	keys   int64
+	reads  readSet
 	// isOutdated is set if a lookup has failed because the table has changed.
 	isOutdated bool
 	// isLongLived is set if it serves several statements, each of which must find the rows that were stored before it began.
@@ -154,7 +155,10 @@ func (k *keyCheck) add(rows arrow.RecordBatch) error {
 		return err
 	}
 	k.keys += rows.NumRows()
-	return k.eachKey(rows, func(key []byte, _ int) error { return k.sorted.Add(extsort.Record{Key: key, Number: 1}) })
+	return k.eachKey(rows, func(key []byte, _ int) error {
+		delete(k.reads.keys, string(key)) // it is checked as a written one
+		return k.sorted.Add(extsort.Record{Key: key, Number: 1})
+	})
 }
 
 // checkAbsent fails if one of the keys exists.
@@ -239,8 +243,16 @@ func (k *keyCheck) checkTable() error {
 // the answer holds until that is freed.
 func (k *keyCheck) checkUnchanged(rows rowSource) error {
 	changed, err := k.changedKeys()
-	if err != nil || len(changed) == 0 {
+	if err != nil {
 		return err
+	}
+	return k.checkNoneOf(rows, changed)
+}
+
+// checkNoneOf returns a conflict if the rows have one of some keys.
+func (k *keyCheck) checkNoneOf(rows rowSource, changed map[string]bool) error {
+	if len(changed) == 0 {
+		return nil
 	}
 	found, err := k.find(rows, changed)
 	if found != "" {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -184,7 +185,7 @@ func TestEveryOrderOfATransactionAClientsWriteAndATakeover(t *testing.T) {
 		})
 		var answer, written error
 		w.Step("A", "updates rows of two buckets in two statements, and commits", func(ctx context.Context) {
-			within, tx := first.begin(ctx, nil)
+			within, tx := first.begin(ctx, Isolation{})
 			defer tx.Rollback()
 			for _, keys := range []string{"1, 2, 3", "4, 5, 6"} {
 				_, answer = first.service.Run(ctx, Parse("update t set n = 9 where id in ("+keys+")", true), within.session)
@@ -406,4 +407,35 @@ func (r *rig) takeOver(ctx context.Context) {
 	for _, l := range tablecatalog.Loads(r.service.o.Meta.View()) {
 		_ = loadJob{service: r.service, name: l.Staged}.Run(ctx) // the scene checks that no load is left
 	}
+}
+
+func TestEveryOrderOfTwoSerializableTransactionsThatWriteWhatTheOtherHasRead(t *testing.T) {
+	orders.Explore(t, orders.DefaultBound(), func(w *orders.World) {
+		metadata := metatest.NewMemory("test")
+		var leader *rig
+		var clients [2]*rig
+		names := []string{"A", "B"}
+		w.Prepare("the table is filled", func(context.Context) {
+			n := hosttest.StartOn(w.T, meta.NewestLevel, metadata.Join(), w.Store("A", mem.New()))
+			leader = newRig(w.T, n, n.Meta, n.Catalog)
+			leader.createNoted(oneBucket)
+			for i, name := range names {
+				within, _ := leader.connect(w.OpenLog(name, metadata)).beginAtSnapshot(true)
+				within.expect(fmt.Sprintf("delete from t where id = %d", 8-i), ok, fmt.Sprintf("insert into t (id, n) values (%d, 9)", 7+i), ok)
+				clients[i] = within
+			}
+		})
+		for i, name := range names {
+			w.Step(name, "commits", func(context.Context) { _ = clients[i].session.Transaction.Commit() }) // either may fail
+		}
+		w.Settle()
+		var stored string
+		w.Prepare("what is left is taken over, and the table is read", func(ctx context.Context) {
+			leader.takeOver(ctx)
+			stored = strings.Join(leader.rows("t"), " ")
+		})
+		if strings.Count(stored, ",9,") > 1 {
+			w.Failf("each has missed the other's row: %s", stored)
+		}
+	})
 }

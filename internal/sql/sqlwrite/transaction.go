@@ -1,6 +1,7 @@
 package sqlwrite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -51,14 +53,22 @@ var (
 // transaction reads its newest rows.
 type SnapshotFunc func(ctx context.Context, table string) ([]protocol.BucketOffset, error)
 
+// Isolation says which changes of others are a conflict, beside those to a transaction's own rows since it has read them.
+type Isolation struct {
+	// Snapshot may be nil. With one, a row that has changed since is a conflict.
+	Snapshot SnapshotFunc
+	// IsSerializable makes that hold also for the rows of its table that a transaction reads and leaves as they are.
+	IsSerializable bool
+}
+
 // Transaction holds the rows of several statements on one table, and stores all of them at its commit. Until then it has no lock, and
 // nobody sees them. Its methods are for one goroutine, and the last call must be [Transaction.Commit] or [Transaction.Rollback].
 type Transaction struct {
-	service  *Service
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
-	snapshot SnapshotFunc // may be nil
-	began    time.Time
+	service   *Service
+	ctx       context.Context
+	cancel    context.CancelCauseFunc
+	isolation Isolation
+	began     time.Time
 
 	// mu is held during each call, and by the timer while it drops the rows. All locks of a statement are taken under it.
 	mu    sync.Mutex
@@ -68,10 +78,9 @@ type Transaction struct {
 	ended error
 }
 
-// Begin returns a transaction that ends with ctx at the latest, and commits with the rights of its session. With a snapshot,
-// a row that has changed since that is a conflict.
-func (s *Service) Begin(ctx context.Context, snapshot SnapshotFunc) *Transaction {
-	t := &Transaction{service: s, snapshot: snapshot, began: time.Now()}
+// Begin returns a transaction that ends with ctx at the latest, and commits with the rights of its session.
+func (s *Service) Begin(ctx context.Context, isolation Isolation) *Transaction {
+	t := &Transaction{service: s, isolation: isolation, began: time.Now()}
 	t.ctx, t.cancel = context.WithCancelCause(ctx)
 	t.reset()
 	t.idle = time.AfterFunc(maxTransactionIdle, func() { t.end(errIdle) })
@@ -150,6 +159,13 @@ func (t *Transaction) Version() int64 {
 	return t.batch.version
 }
 
+// HasRead reports whether a statement's result may have depended on stored rows, other than by a duplicate key.
+func (t *Transaction) HasRead() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.batch.changesRows || t.batch.logChange != nil
+}
+
 // Table returns the full name of the table that it writes to, or "" if it is empty.
 func (t *Transaction) Table() string {
 	t.mu.Lock()
@@ -169,9 +185,9 @@ func (t *Transaction) Memory() (bytes int64) {
 	case w == nil || t.ended != nil:
 		return 0
 	case w.pending != nil:
-		return w.pending.memory()
+		return w.pending.memory() + w.keys.reads.bytes
 	case w.keys != nil:
-		bytes = min(w.keys.keys*pendingKeyOverhead, sortedKeyBytes)
+		bytes = min(w.keys.keys*pendingKeyOverhead, sortedKeyBytes) + w.keys.reads.bytes
 	}
 	if !w.isStaged {
 		bytes += w.bytes + int64(len(w.held)*w.schema.NumFields())*columnOverhead
@@ -180,7 +196,7 @@ func (t *Transaction) Memory() (bytes int64) {
 }
 
 // Commit returns once the rows are durable. If it fails, none is stored, unless [MayHaveChanged] holds for the error. A conflict
-// has the code 40001.
+// has the code 40001. The session must still have all rights that its statements needed.
 func (t *Transaction) Commit() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -193,7 +209,7 @@ func (t *Transaction) Commit() error {
 	b := t.batch
 	cause := context.Cause(t.ctx)
 	if cause == nil && b.write != nil {
-		cause = t.service.checkColumnsRemain(b.write.table)
+		cause = cmp.Or(auth.Recheck(t.ctx), t.service.checkColumnsRemain(b.write.table))
 	}
 	err := b.finish(cause)
 	if coded, ok := errors.AsType[codedError](err); ok && coded.code == uniqueViolation && b.insert != nil && b.insert.hasRestarted {
@@ -246,10 +262,10 @@ func (t *Transaction) end(cause error) {
 
 // snapshotOf returns the offsets from which a table's rows must be unchanged, or nil if there is no snapshot. It may be called on nil.
 func (t *Transaction) snapshotOf(table *tablecatalog.Table) ([]protocol.BucketOffset, error) {
-	if t == nil || t.snapshot == nil {
+	if t == nil || t.isolation.Snapshot == nil {
 		return nil, nil
 	}
-	offsets, err := t.snapshot(t.ctx, table.Name)
+	offsets, err := t.isolation.Snapshot(t.ctx, table.Name)
 	if err == nil && len(offsets) > 0 && offsets[0].Bucket.Table != uint64(table.ID) {
 		return nil, conflict(table)
 	}
@@ -257,14 +273,19 @@ func (t *Transaction) snapshotOf(table *tablecatalog.Table) ([]protocol.BucketOf
 }
 
 // checkUnchanged fails if one of the keys has changed since the snapshot, so that its lookup would not give the snapshot's row.
-// It may be called on nil.
+// A serializable transaction checks them again at its commit. It may be called on nil.
 func (t *Transaction) checkUnchanged(w *atomicWrite, keys rowSource) error {
-	if t == nil || t.snapshot == nil {
+	if t == nil || t.isolation.Snapshot == nil {
 		return nil
 	}
 	err := keys(func(rows arrow.RecordBatch) error {
-		_, err := w.keys.watch(rows)
-		return err
+		if _, err := w.keys.watch(rows); err != nil || !t.isolation.IsSerializable {
+			return err
+		}
+		return w.keys.eachKey(rows, func(key []byte, _ int) error {
+			w.keys.reads.add(key)
+			return nil
+		})
 	})
 	if err != nil {
 		return err

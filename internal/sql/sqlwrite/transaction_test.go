@@ -3,26 +3,30 @@ package sqlwrite
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/service/security/auth"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/internal/sql/sqlrows"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // begin returns a rig whose statements belong to a new transaction.
-func (r *rig) begin(ctx context.Context, snapshot SnapshotFunc) (*rig, *Transaction) {
+func (r *rig) begin(ctx context.Context, isolation Isolation) (*rig, *Transaction) {
 	within := *r
-	within.session.Transaction = r.service.Begin(ctx, snapshot)
+	within.session.Transaction = r.service.Begin(ctx, isolation)
 	r.t.Cleanup(within.session.Transaction.Rollback)
 	return &within, within.session.Transaction
 }
@@ -40,7 +44,7 @@ func TestATransactionByKeyEqualsItsStatementsOneByOneOrStoresNothing(t *testing.
 			random := rand.New(rand.NewPCG(1, 2))
 			stored := map[int]int{}
 			for range 30 {
-				within, tx := r.begin(r.ctx, nil)
+				within, tx := r.begin(r.ctx, Isolation{})
 				rows := maps.Clone(stored)
 				for range 1 + random.IntN(8) {
 					within.changeAtRandom(random, rows)
@@ -113,7 +117,7 @@ func TestATransactionFailsAtItsCommitIfAnotherHasChangedItsRows(t *testing.T) {
 		} {
 			withTables(t, func(t *testing.T, r *rig) {
 				r.createNoted(options)
-				within, tx := r.begin(r.ctx, nil)
+				within, tx := r.begin(r.ctx, Isolation{})
 				within.expect(own, ok)
 				r.expect(other, ok)
 				before := r.rows("t")
@@ -129,7 +133,7 @@ func TestATransactionFailsAtItsCommitIfAnotherHasChangedItsRows(t *testing.T) {
 func TestALaterStatementOfATransactionFindsRowsThatOthersHaveStoredMeanwhile(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		r.create(oneBucket)
-		within, tx := r.begin(r.ctx, nil)
+		within, tx := r.begin(r.ctx, Isolation{})
 		within.expect("insert into t values (1, 1)", ok)
 		r.expect("insert into t values (2, 2)", ok)
 		within.expect("insert into t values (2, 0)", uniqueViolation)
@@ -145,10 +149,10 @@ func TestATransactionWithASnapshotRefusesARowThatHasChangedSince(t *testing.T) {
 		require.NoError(t, err)
 		r.node.Jump(time.Millisecond)
 		r.expect("delete from t where id = 1", ok)
-		within, tx := r.begin(r.ctx, func(ctx context.Context, table string) ([]protocol.BucketOffset, error) {
+		within, tx := r.begin(r.ctx, Isolation{Snapshot: func(ctx context.Context, table string) ([]protocol.BucketOffset, error) {
 			at, err := snapshot.At(ctx, table)
 			return at.At, err
-		})
+		}})
 		within.expect("update t set n = 1 where id = 2", ok, "update t set n = 1 where id = 1", serializationFailure)
 		require.NoError(t, tx.Commit())
 	})
@@ -157,7 +161,7 @@ func TestATransactionWithASnapshotRefusesARowThatHasChangedSince(t *testing.T) {
 func TestATransactionRefusesAnotherTable(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		r.expect("create table t (id bigint)", ok, "create table u (id bigint)", ok)
-		within, tx := r.begin(r.ctx, nil)
+		within, tx := r.begin(r.ctx, Isolation{})
 		within.expect("insert into t values (1)", ok, "insert into u values (1)", activeTransaction)
 		tx.Rollback()
 		require.Empty(t, append(r.rows("t"), r.rows("u")...))
@@ -174,7 +178,7 @@ func TestALargeTransactionIsStagedWithoutALockAndEndsWhole(t *testing.T) {
 		for _, end := range []string{"commit", "rollback", "idle", "conflict"} {
 			withTables(t, func(t *testing.T, r *rig) {
 				r.expect("create table t (id bigint "+key+", note text)", ok)
-				within, tx := r.begin(r.ctx, nil)
+				within, tx := r.begin(r.ctx, Isolation{})
 				within.expect("insert into t values (0, '')", ok)
 				require.NoError(t, within.copyIn(lines.String()))
 				within.expect("insert into t (id) values (-1)", ok)
@@ -215,7 +219,7 @@ func TestInsertsOfATransactionGoOnWhereverThePendingRowsEnd(t *testing.T) {
 	for free := int64(0); free < 1024; free += 16 {
 		withTables(t, func(t *testing.T, r *rig) {
 			r.create(oneBucket)
-			within, tx := r.begin(r.ctx, nil)
+			within, tx := r.begin(r.ctx, Isolation{})
 			within.expect("insert into t values (1, 1)", ok)
 			tx.batch.write.pending.bytes = maxPendingBytes - free
 			within.expect("insert into t values (2, 2)", ok, "insert into t values (3, 3)", ok)
@@ -252,7 +256,7 @@ func TestACommitAfterAChangeOfItsTableIsWholeOrAConflict(t *testing.T) {
 				r.create(options)
 				r.runRebuilds()
 				r.expect("insert into t values (0, 0)", ok)
-				within, tx := r.begin(r.ctx, nil)
+				within, tx := r.begin(r.ctx, Isolation{})
 				within.expect("insert into t values (1, 1), (2, 2)", ok, "insert into t values (3, 3), (4, 4)", ok)
 				each.change(r)
 				want := len(r.rows("t"))
@@ -288,6 +292,143 @@ func TestASnapshotHasTheRowsOfATableThatWasReplacedTwiceUntilTheyAreDropped(t *t
 			r.node.Jump(48 * time.Hour)
 			r.pass(3 * time.Minute)
 			require.ErrorIs(t, snapshot.CheckRetained(r.ctx, "default.t"), tableservice.ErrRowsGone)
+		})
+	}
+}
+
+// beginAtSnapshot is [rig.begin] for a transaction that reads t as it is now.
+func (r *rig) beginAtSnapshot(isSerializable bool) (*rig, *Transaction) {
+	snapshot, err := r.service.o.Tables.Plans.NewReadSnapshot(r.ctx, []string{"default.t"}, false)
+	require.NoError(r.t, err)
+	return r.begin(r.ctx, Isolation{IsSerializable: isSerializable, Snapshot: func(ctx context.Context, table string) ([]protocol.BucketOffset, error) {
+		at, err := snapshot.At(ctx, table)
+		return at.At, err
+	}})
+}
+
+// deleteAsWorker sends a DELETE of one row, as a worker does. row has 0, and then the values of the row's identity.
+func (r *rig) deleteAsWorker(row string, identity ...string) {
+	t := r.table()
+	request := Request{
+		Command: Delete, Table: t.Name, TableID: uint64(t.ID), SchemaID: t.Newest().ID, Actions: []Action{{Removes: true}}, Identity: map[string]int{},
+	}
+	columns := "action int32"
+	for i, name := range identity {
+		request.Identity[name] = i + 1
+		columns += ", " + name + " int64"
+	}
+	schema := arrowtest.Schema(columns)
+	require.NoError(r.t, r.session.Transaction.Run(r.ctx, func(ctx context.Context, a *Attempt) error {
+		statement, err := a.Open(ctx, request, schema)
+		if err == nil {
+			_, err = statement.Finish(statement.Add(arrowtest.Rows(r.t, schema, row)))
+		}
+		return err
+	}))
+}
+
+func TestASerializableTransactionFailsIfAKeyThatItHasOnlyReadHasChanged(t *testing.T) {
+	for _, options := range []protocol.Options{oneBucket, fourBuckets, keyed} {
+		for _, each := range []struct{ read, other, code string }{
+			{"update t set n = 1 where id = 7", "insert into t (id) values (7)", serializationFailure},
+			{"delete from t where id in (2, 7)", "insert into t (id) values (7)", serializationFailure},
+			{"insert into t (id) values (2) on conflict do nothing", "delete from t where id = 2", serializationFailure},
+			{"update t set n = 1 where id = 7", "insert into t (id) values (8)", ""},
+		} {
+			for _, isSerializable := range []bool{true, false} {
+				withTables(t, func(t *testing.T, r *rig) {
+					r.createNoted(options)
+					within, tx := r.beginAtSnapshot(isSerializable)
+					within.expect(each.read, ok, "update t set n = 9 where id = 1", ok)
+					r.expect(each.other, ok)
+					before := r.rows("t")
+					if err := tx.Commit(); isSerializable && each.code != "" {
+						require.Equal(t, each.code, codeOf(err), each.read)
+						require.Equal(t, before, r.rows("t"))
+					} else {
+						require.NoError(t, err, each.read)
+						require.Contains(t, r.rows("t"), "[1,9,null]")
+					}
+					require.False(t, r.isLocked())
+				})
+			}
+		}
+	}
+}
+
+func TestASerializableTransactionFailsIfATableThatItsWorkerHasReadHasChanged(t *testing.T) {
+	for _, options := range []protocol.Options{oneBucket, fourBuckets, keyed} {
+		withTables(t, func(t *testing.T, r *rig) {
+			r.createNoted(options)
+			within, tx := r.beginAtSnapshot(true)
+			within.deleteAsWorker("[0,1]", "id")
+			r.expect("insert into t (id) values (7)", ok)
+			require.Equal(t, serializationFailure, codeOf(tx.Commit()))
+			require.Len(t, r.rows("t"), 7)
+
+			within, tx = r.beginAtSnapshot(true)
+			within.deleteAsWorker("[0,1]", "id")
+			require.NoError(t, tx.Commit())
+			require.Len(t, r.rows("t"), 6)
+		})
+	}
+}
+
+func TestACommitNeedsEachRightThatItsStatementsHaveNeeded(t *testing.T) {
+	rights := []auth.Operation{auth.Write, auth.Read, auth.Alter}
+	for _, options := range []protocol.Options{{Buckets: 1}, oneBucket} {
+		for _, revoked := range rights {
+			withTables(t, func(t *testing.T, r *rig) {
+				isKeyed := r.createNoted(options).Keyed()
+				r.runRebuilds()
+				user := auth.User("u")
+				var acls []auth.ACL
+				for _, operation := range rights {
+					acls = append(acls, auth.ACL{
+						Type: auth.TopicResource, Name: "default.t", Pattern: auth.Literal, Principal: user, Host: auth.Wildcard,
+						Operation: operation, Permission: auth.Allow,
+					})
+				}
+				index := auth.NewIndex(acls)
+				session := &auth.Session{Principal: user, Authorizer: &auth.Authorizer{
+					ACLs: func() *auth.Index { return index }, IsSuper: func(string) bool { return false }, Denied: func(*auth.Session, *auth.DeniedError) {},
+				}}
+				within, tx := r.begin(auth.NewContext(r.ctx, session), Isolation{})
+				within.ctx = auth.NewContext(r.ctx, session)
+				if isKeyed {
+					within.expect("delete from t where id = 1", ok)
+				} else {
+					within.deleteAsWorker("[0,-1,0,0]", partitionColumn, bucketColumn, offsetColumn)
+				}
+				index = auth.NewIndex(slices.DeleteFunc(slices.Clone(acls), func(acl auth.ACL) bool { return acl.Operation == revoked }))
+				if err := tx.Commit(); isKeyed && revoked == auth.Alter {
+					require.NoError(t, err)
+					require.Len(t, r.rows("t"), 5)
+				} else {
+					require.Equal(t, tableservice.Denied, tableservice.KindOf(err), "keyed %t, without %v: %v", isKeyed, revoked, err)
+					require.Len(t, r.rows("t"), 6)
+				}
+				r.requireNoLoad()
+			})
+		}
+	}
+}
+
+func TestASnapshotWaitsForALoadThatWasInterrupted(t *testing.T) {
+	for _, names := range [][]string{nil, {"default.t"}} {
+		withTables(t, func(t *testing.T, r *rig) {
+			r.create(partitioned)
+			finish := r.interrupt()
+			finished := make(chan error, 1)
+			time.AfterFunc(10*time.Second, func() { finished <- finish() })
+			plans := r.service.o.Tables.Plans
+			snapshot, err := plans.NewReadSnapshot(r.ctx, names, true)
+			require.NoError(t, errors.Join(err, <-finished))
+			at, err := snapshot.At(r.ctx, "default.t")
+			require.NoError(t, err)
+			counted, err := plans.Count(r.ctx, "t", at.Apply(flightrpc.Selection{}))
+			require.NoError(t, err)
+			require.EqualValues(t, 3, counted.Rows)
 		})
 	}
 }

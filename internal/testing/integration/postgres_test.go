@@ -167,6 +167,47 @@ func TestPostgres_LookupsAndSnapshotsReachTheBucketsOfOtherNodes(t *testing.T) {
 	f.expect("select count(*) from t where name = 'later'", "[[4]]")
 }
 
+func TestPostgres_ARepeatableReadBeginsWhileItsBucketsMoveOrOpen(t *testing.T) {
+	t.Parallel()
+	machines := nodetest.NewCluster(t, 2)
+	nodetest.ShareStore(machines)
+	for _, m := range machines {
+		m.Config.Cluster.SessionTimeout = 3 * time.Second // longer than a query waits for the ends of buckets
+	}
+	machines[1].Config.Tables.Flight.Listen = nodetest.FreePort()
+	machines[1].Start()
+	f := startPostgres(t, machines[0])
+	const count = "select count(*) from t"
+	for rows, fail := range []func(){
+		func() { machines[1].CutPower(nodetest.Cut{}) },
+		func() {
+			machines[0].CutPower(nodetest.Cut{})
+			machines[0].Start()
+		},
+	} {
+		fail()
+		f.db = f.connect("")
+		want := fmt.Sprintf("[[%d]]", 3+rows)
+		f.expect("begin isolation level repeatable read", "[]", count, want)
+		other := f.connect("")
+		require.Equal(t, want, queryText(f.ctx, other, count))
+		require.Equal(t, "[]", queryText(f.ctx, other, "insert into t values ($1, 'later')", 10+rows))
+		f.expect(count, want, "commit", "[]")
+	}
+}
+
+func TestPostgres_ARepeatableReadRefusesWritesThatCannotKeepItsLevel(t *testing.T) {
+	t.Parallel()
+	f := startPostgres(t, nodetest.New(t))
+	f.expect("create table batch (id bigint, name text)", "[]")
+	f.expect("begin isolation level repeatable read", "[]", "select count(*) from batch", "[[0]]", "alter table t append from batch", "0A000", "rollback", "[]")
+	f.expect("begin isolation level repeatable read", "[]", "alter table t append from batch", "[]", "commit", "[]")
+	f.expect(
+		"begin isolation level serializable", "[]", "savepoint s", "[]", "delete from t where id = 7", "[]", "rollback to s", "[]",
+		"insert into t values (8, 'x')", "0A000", "rollback", "[]",
+	)
+}
+
 func TestPostgres_SettingsFollowTransactionBlocks(t *testing.T) {
 	t.Parallel()
 	f := startPostgres(t, nodetest.New(t))

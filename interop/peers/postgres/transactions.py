@@ -223,6 +223,29 @@ class Transactions(TwoServers):
             self.assertEqual(outcomes[1], outcomes[0], write)
             self.assertEqual(self.rows(self.ours), self.rows(self.theirs), write)
 
+    def test_repeatable_read_keeps_the_moment_of_a_first_statement_that_creates_a_table(self) -> None:
+        other = self.connect()
+        for number, kind in enumerate(["table", "temporary table"]):
+            before = self.ours.execute("select count(*) from log").fetchall()
+            self.ours.execute(f"begin isolation level repeatable read; create {kind} copy{number} as select * from log".encode())
+            other.execute("insert into log values (20, 0)")
+            for table in "log", f"copy{number}":
+                self.assertEqual(self.ours.execute(f"select count(*) from {table}".encode()).fetchall(), before)
+            self.ours.execute("commit")
+
+    def test_serializable_commits_only_one_of_two_that_write_what_the_other_has_read(self) -> None:
+        others = [self.stack.enter_context(psycopg.connect(url, autocommit=True)) for url in (self.pg.url(self.name), self.url)]
+        for own, theirs in [
+            ("delete from t where id = 10; insert into t (id) values (11)", "delete from t where id = 11; insert into t (id) values (10)"),
+            ("update t set n = 1 where n = 2", "update t set n = 2 where n = 1"),
+        ]:
+            for db, other in zip((self.theirs, self.ours), others, strict=True):
+                db.execute(f"begin isolation level serializable; {own}".encode())
+                other.execute(f"begin isolation level serializable; {theirs}".encode())
+                db.execute("commit")
+                self.assertEqual(self.outcome(other, "commit", None), NOT_SERIALIZABLE, own)
+            self.assertEqual(self.rows(self.ours), self.rows(self.theirs), own)
+
     def test_no_query_sees_an_item_without_its_earlier_order(self) -> None:
         self.ours.execute("create table orders (id int primary key); create table items (id int)")
         stop = threading.Event()
