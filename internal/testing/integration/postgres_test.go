@@ -200,7 +200,8 @@ func TestPostgres_ARepeatableReadRefusesWritesThatCannotKeepItsLevel(t *testing.
 	t.Parallel()
 	f := startPostgres(t, nodetest.New(t))
 	f.expect("create table batch (id bigint, name text)", "[]")
-	f.expect("begin isolation level repeatable read", "[]", "select count(*) from batch", "[[0]]", "alter table t append from batch", "0A000", "rollback", "[]")
+	f.expect("begin isolation level repeatable read", "[]", "select count(*) from batch", "[[0]]")
+	f.expect("alter table t append from batch", "0A000", "rollback", "[]")
 	f.expect("begin isolation level repeatable read", "[]", "alter table t append from batch", "[]", "commit", "[]")
 	f.expect(
 		"begin isolation level serializable", "[]", "savepoint s", "[]", "delete from t where id = 7", "[]", "rollback to s", "[]",
