@@ -103,7 +103,8 @@ func (s *Plans) describeForQuery(ctx context.Context, names []string, body FindT
 	}
 	if others := captured.uncaptured(names); !body.onlyCompares && needsMoment(s.meta.View(), others) {
 		var isMoment bool
-		if captured.Moment, isMoment = s.momentOfVersions(described, others, began); !isMoment {
+		captured.Moment, isMoment = s.momentOfVersions(described, others, began)
+		if !isMoment {
 			captured.Moment = s.momentOf(ctx, others)
 			s.moveVersions(ctx, described, captured.Moment)
 		}

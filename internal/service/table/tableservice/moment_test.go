@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
@@ -314,7 +315,7 @@ func TestASnapshotWaitsForBucketsThatAQueryLeavesOut(t *testing.T) {
 			var isOpening atomic.Bool
 			ctx := r.beforeEachCall(func() {
 				if isOpening.Swap(false) {
-					time.Sleep(5 * endsTimeout)
+					_ = backoff.Sleep(r.ctx, 5*endsTimeout) // in virtual time
 				}
 			})
 			isOpening.Store(true)
