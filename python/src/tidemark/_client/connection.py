@@ -53,7 +53,9 @@ _ALIGNED = pa.ipc.IpcReadOptions(ensure_alignment=pa.ipc.Alignment.DataTypeSpeci
 
 def encode(document: Document) -> bytes:
     """Returns the JSON of a document without its fields that are None."""
-    return json.dumps({key: value for key, value in document.items() if value is not None}).encode()
+    # Escapes would triple some texts, and exceed the size of a message. Only a lone surrogate needs one.
+    text = json.dumps({key: value for key, value in document.items() if value is not None}, ensure_ascii=False)
+    return text.encode(errors="backslashreplace")
 
 
 def command(**document: Any) -> flight.FlightDescriptor:
