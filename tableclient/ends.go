@@ -15,15 +15,15 @@ func endsBetweenStatements(table *protocol.Table, o ReadOptions) bool {
 }
 
 // plannedEnds returns a ticket for each bucket that may have matching rows, which ends where no statement is half appended.
-func (s *scanner) plannedEnds(ctx context.Context) (ends []flightrpc.Scan, _ error) {
-	database, name := protocol.SplitName(s.table.Name)
+func (c *Client) plannedEnds(ctx context.Context, table string, selection flightrpc.Selection) (ends []flightrpc.Scan, _ error) {
+	database, name := protocol.SplitName(table)
 	read := flightrpc.Read{
-		Op: flightrpc.OpRead, Path: []string{database, name}, StoredBatches: true, // which keeps each bucket in one ticket
-		Selection: flightrpc.Selection{Columns: s.template.Columns, Changes: s.template.Changes, Filter: s.template.Filter},
+		Op: flightrpc.OpRead, Path: []string{database, name}, Selection: selection,
+		StoredBatches: true, // which keeps each bucket in one ticket
 	}
-	ctx = flightrpc.WithStaleReads(ctx) // Read has applied the caller's choice
+	ctx = flightrpc.WithStaleReads(ctx) // Read applies the caller's choice
 	err := retry(ctx, DefaultRetryTimeout, func() error {
-		_, err := s.client.anyNode(ctx, func(conn *flightrpc.Conn) (err error) {
+		_, err := c.anyNode(ctx, func(conn *flightrpc.Conn) (err error) {
 			ends, err = conn.Plan(ctx, read)
 			return err
 		})
@@ -32,9 +32,26 @@ func (s *scanner) plannedEnds(ctx context.Context) (ends []flightrpc.Scan, _ err
 	return ends, err
 }
 
+// Ends returns the end of each bucket of a table, at a moment when they have all rows of each SQL statement or none. A high watermark
+// may lie within a statement. It waits for the statements that are appending, and needs the right to read the table.
+func (c *Client) Ends(ctx context.Context, table *protocol.Table) ([]protocol.BucketOffset, error) {
+	tickets, err := c.plannedEnds(ctx, table.Name, flightrpc.Selection{Changes: len(table.Options.PrimaryKey) > 0})
+	if err != nil {
+		return nil, err
+	}
+	var ends []protocol.BucketOffset
+	for _, ticket := range tickets {
+		if ticket.To != nil {
+			ends = append(ends, protocol.BucketOffset{Bucket: ticket.Bucket, Offset: *ticket.To})
+		}
+	}
+	return ends, nil
+}
+
 // endBetweenStatements gives the tickets their ends, and adds those of the partitions that statements have created meanwhile.
 func (s *scanner) endBetweenStatements(ctx context.Context, from Position) error {
-	ends, err := s.plannedEnds(ctx)
+	selection := flightrpc.Selection{Columns: s.template.Columns, Changes: s.template.Changes, Filter: s.template.Filter}
+	ends, err := s.client.plannedEnds(ctx, s.table.Name, selection)
 	if err != nil {
 		return err
 	}

@@ -49,3 +49,12 @@ func TestAReadOfAWholeTableEndsWhereTheServersPlanDoes(t *testing.T) {
 		require.NoError(t, client.Close())
 	}
 }
+
+func TestTheEndsOfATableAreThoseOfTheServersPlan(t *testing.T) {
+	client, err := tableclient.Dial(startFakeServer(t).address)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, client.Close()) }()
+	ends, err := client.Ends(t.Context(), &protocol.Table{Name: "default.t"})
+	require.NoError(t, err)
+	require.Equal(t, []protocol.BucketOffset{{Bucket: protocol.Bucket{Table: 1}, Offset: 7}, {Bucket: protocol.Bucket{Table: 1, Bucket: 1}, Offset: 9}}, ends)
+}

@@ -3,6 +3,7 @@ package tablecmd
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -50,13 +51,18 @@ func (s selection) ranges(ctx context.Context, pinned bool) ([]bucketRange, erro
 		}
 		return []bucketRange{whole}, nil
 	}
+	ends, err := s.ends(ctx, chosen)
+	if err != nil || len(ends) == 0 {
+		return []bucketRange{whole}, err
+	}
 	var ranges []bucketRange
 	var from, furthest int64
-	for _, p := range chosen {
+	for _, p := range ends {
 		state, err := s.client.DescribeBucket(ctx, p.Bucket)
 		if err != nil {
 			return nil, err
 		}
+		state.HighWatermark = max(min(state.HighWatermark, p.Offset), state.LogStart)
 		if from, err = fclient.Resolve(ctx, s.client, p.Bucket, state, s.from); err != nil {
 			return nil, err
 		}
@@ -72,6 +78,19 @@ func (s selection) ranges(ctx context.Context, pinned bool) ([]bucketRange, erro
 		return nil, fmt.Errorf("offset %d is beyond the end of %s, which is %d", from, s.table.Name, furthest)
 	}
 	return ranges, nil
+}
+
+// ends returns the buckets to read, and how far. A read of a whole table ends between two SQL statements, and includes the partitions that
+// those have created. A read of chosen buckets must not depend on the others, so it ends at their high watermarks.
+func (s selection) ends(ctx context.Context, chosen []protocol.Placement) ([]protocol.BucketOffset, error) {
+	if s.buckets.All() && s.table.ID != 0 && !s.options.Follow {
+		return s.client.Ends(ctx, s.table)
+	}
+	ends := make([]protocol.BucketOffset, len(chosen))
+	for i, p := range chosen {
+		ends[i] = protocol.BucketOffset{Bucket: p.Bucket, Offset: math.MaxInt64}
+	}
+	return ends, nil
 }
 
 // rangeReader reads ranges one after the other, or all at once when it follows them.
