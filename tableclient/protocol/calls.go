@@ -33,6 +33,9 @@ type Batch struct {
 	SourceRanges []SourceRange `json:"source_ranges,omitempty"`
 	// DeletedMs has the time of each row's delete in ms since 1970, for Scan.Deleted.
 	DeletedMs []int64 `json:"deleted_ms,omitempty"`
+	// WrittenMs has the time of each row's last write in ms since 1970, if the ticket asks for it. A change has one only if a rebuild
+	// has copied it, since any other was written at CommitTimestamp.
+	WrittenMs []int64 `json:"written_ms,omitempty"`
 	// GapMs is set if records are missing among these offsets of a topic, as after compaction. It is the latest timestamp of a Kafka batch
 	// that has such a gap or follows one, in ms since 1970.
 	GapMs int64 `json:"gap_ms,omitempty"`

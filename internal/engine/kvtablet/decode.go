@@ -34,7 +34,7 @@ func (o *Options) updateOf(b arrowbatch.Batch) (*update, error) {
 	h := b.Header()
 	h.Timestamp = deleteTimeOf(b.Source(), h.Timestamp)
 	u := o.updateOfRows(rows, b.Changes(), h)
-	u.commitMs = b.Header().Timestamp
+	u.writtenMs = WriteTimeOf(b.Source(), b.Header().Timestamp)
 	u.keepsExpired = hasDeleteTime(b.Source())
 	return u, nil
 }

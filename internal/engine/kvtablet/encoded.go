@@ -24,6 +24,8 @@ var scanBuffers = sync.Pool{New: func() any { return &scanBuffer{values: make([]
 type EncodedRows struct {
 	// DeletedMs is nil except after [Scan.OnlyDeleted]. It has the time of each delete in ms since 1970, and stays valid after Release.
 	DeletedMs []int64
+	// WrittenMs is the same after [Scan.WithWriteTimes], for the last write of each row.
+	WrittenMs []int64
 
 	rows   *rowSet
 	buffer *scanBuffer
@@ -74,8 +76,12 @@ func (e *EncodedRows) Keep(indices []int32) {
 		if e.DeletedMs != nil {
 			e.DeletedMs[to] = e.DeletedMs[from]
 		}
+		if e.WrittenMs != nil {
+			e.WrittenMs[to] = e.WrittenMs[from]
+		}
 	}
 	e.DeletedMs = e.DeletedMs[:min(len(e.DeletedMs), len(indices))]
+	e.WrittenMs = e.WrittenMs[:min(len(e.WrittenMs), len(indices))]
 	clear(rows[len(indices):])
 	e.rows.rows = rows[:len(indices)]
 }

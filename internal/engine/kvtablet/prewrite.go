@@ -13,7 +13,7 @@ type update struct {
 	entries    []entry
 	end        int64 // offset after the batch
 	replacing  int64 // offset of its first change that replaces a row, or purged
-	commitMs   int64 // the batch's commit time, or 0 for the rows of a [Copy]
+	writtenMs  int64 // see [WriteTimeOf]; 0 for the rows of a [Copy]
 	bytes      int   // of keys and values
 	added      int64 // rows, less those removed
 	uncounted  bool  // added is unknown

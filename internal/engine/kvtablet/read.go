@@ -179,6 +179,7 @@ type Scan struct {
 	rest       filter.KeyRange
 	descending bool
 	deleted    bool // see [Scan.OnlyDeleted]
+	hasTimes   bool // see [Scan.WithWriteTimes]
 }
 
 // Scan starts a scan, which the caller must close.
@@ -273,9 +274,20 @@ func (s *Scan) Next(limit int64) (Rows, error) {
 func (s *Scan) NextEncoded(limit int64) (*EncodedRows, error) {
 	encoded := newEncodedRows(s.versions)
 	found := encoded.rows
+	var times *timeReader
+	if s.hasTimes {
+		times = s.store.newTimeReader(LastWrite, endOfTime)
+	}
 	err := s.each(func() bool { return found.bytes() < scanBytes && int64(len(found.rows)) < limit }, func(key, value []byte) error {
 		if s.deleted {
 			return s.addDeleted(encoded, key, value)
+		}
+		if times != nil && !isTombstone(value) {
+			ms, err := times.timeOf(value)
+			if err != nil {
+				return err
+			}
+			encoded.WrittenMs = append(encoded.WrittenMs, ms)
 		}
 		return encoded.add(value)
 	})

@@ -139,7 +139,7 @@ func (r *rowStore) apply(u *update) error {
 		entries = append(entries, u.entries...) // last, so that they override
 	}
 	ttl := r.o.RowTTL()
-	entries, times := r.dateRows(ttl, entries, u.commitMs)
+	entries, times := r.dateRows(ttl, entries, u.writtenMs)
 	p := packers.Get().(*packer)
 	entries = p.pack(entries)
 	hashes := hashKeys(entries)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/rowcodec"
 )
@@ -71,6 +72,33 @@ func (w writeTime) encode() []byte {
 func decodeWriteTime(cell []byte) writeTime {
 	return writeTime{CommitMs: int64(binary.LittleEndian.Uint64(cell)), SeenMs: int64(binary.LittleEndian.Uint64(cell[len(cell)-8:]))}
 }
+
+const writeTimePartition = -7
+
+// WrittenAt returns a range that makes the rows of a copied batch age from a time in ms since 1970, if its source has it and that is
+// before its commit time. The range moves no position.
+func WrittenAt(ms int64) arrowbatch.SourceRange {
+	return arrowbatch.SourceRange{Partition: writeTimePartition, First: ms, Last: -1}
+}
+
+// WriteTimeOf returns the time from which the rows of a batch age, given its source, which may be nil, and its commit time.
+func WriteTimeOf(source *arrowbatch.Source, commitMs int64) int64 {
+	if source == nil {
+		return commitMs
+	}
+	for _, r := range source.Ranges {
+		if r.Partition == writeTimePartition {
+			return min(r.First, commitMs)
+		}
+	}
+	return commitMs
+}
+
+// endOfTime makes [writeTime.asOf] return the commit time, so that a clock which is behind cannot make a copy older than its original.
+var endOfTime = time.UnixMilli(neverMs)
+
+// WithWriteTimes makes the scan set [EncodedRows.WrittenMs]. Call it before Split or Next.
+func (s *Scan) WithWriteTimes() { s.hasTimes = true }
 
 // withWriteTime returns the entries with the cell of a write time after each row.
 func withWriteTime(entries []entry, written writeTime) []entry {

@@ -234,7 +234,7 @@ func (c *changelog) writeWithin(ctx context.Context, w Write, entries []entry, e
 		return nil, err
 	}
 	u.end, u.replacing = pending.Batches[0].Last+1, firstReplacing(pending.Batches[0].First, m.changes)
-	u.commitMs = pending.Batches[0].Timestamp
+	u.writtenMs = WriteTimeOf(w.Source, pending.Batches[0].Timestamp)
 	c.prewrite.push(u)
 	return pending, nil
 }

@@ -45,10 +45,17 @@ type bucketCopy struct {
 type chunk struct {
 	parts     []arrow.RecordBatch
 	deletedMs []int64 // of versioned deletes
+	writtenMs []int64 // of current rows, if the ticket asks for them
 	bytes     int64
 }
 
-func (c *chunk) rows() arrow.RecordBatch { return arrowbatch.Concatenate(c.parts[0].Schema(), c.parts) }
+// rows joins the parts at its first call.
+func (c *chunk) rows() arrow.RecordBatch {
+	if len(c.parts) > 1 {
+		c.parts = []arrow.RecordBatch{arrowbatch.Concatenate(c.parts[0].Schema(), c.parts)}
+	}
+	return c.parts[0]
+}
 
 // heldBytes estimates the memory of rows that are copied, with their origins and the positions of routing.
 func heldBytes(rows arrow.RecordBatch) int64 {
@@ -107,6 +114,7 @@ func (b *bucketCopy) eachChunk(ctx context.Context, ticket flightrpc.Scan, begin
 		}
 		current.parts = append(current.parts, rows)
 		current.deletedMs = append(current.deletedMs, info.DeletedMs...)
+		current.writtenMs = append(current.writtenMs, info.WrittenMs...)
 		current.bytes += heldBytes(rows)
 		if current.bytes < b.copier.chunkBytes {
 			return nil

@@ -107,7 +107,7 @@ func (c chunkChanges) number(positions []int32) (numberedRows, error) {
 	for i, at := range positions {
 		batch := c.batchOf[at]
 		b := c.chunk.from[batch]
-		origins[i] = origin{from: &b.bucket, number: b.numbered, commitMs: c.chunk.batches[batch].commitMs}
+		origins[i] = origin{from: &b.bucket, number: b.numbered, commitMs: c.chunk.batches[batch].commitMs, writtenMs: c.chunk.batches[batch].writtenMs}
 		b.numbered++
 	}
 	rows, err := take(c.rows, positions)
@@ -127,6 +127,7 @@ func (c *changeCopy) apply(ctx context.Context, toRows *transform, all chunkChan
 			deletes.origins[i].deletedMs = o.commitMs
 		}
 		deletes.origins[i].commitMs = all.chunk.batches[0].commitMs // since they precede all rows
+		deletes.origins[i].writtenMs = 0
 	}
 	if err := b.writeDeletes(ctx, c.toKeys, deletes); err != nil || len(stored) == 0 {
 		return err
@@ -138,6 +139,7 @@ func (c *changeCopy) apply(ctx context.Context, toRows *transform, all chunkChan
 	if a.worker.pauses >= pausesWithExactTimes {
 		for i := range upserts.origins {
 			upserts.origins[i].commitMs = upserts.origins[len(stored)-1].commitMs
+			upserts.origins[i].writtenMs = 0
 		}
 	}
 	if c.copier.touched != nil {

@@ -74,7 +74,8 @@ func (b *bucketCopy) scanCurrentRows(ctx context.Context, limit int64) error {
 	}
 	ticket := b.bucket.ticket(a.old)
 	ticket.Snapshot = true
-	err = b.eachChunk(ctx, ticket, begin, func(c *chunk) error { return b.writeOrDefer(ctx, c.rows(), scan, last) })
+	ticket.MarkWriteTimes = a.keepsWriteTimes()
+	err = b.eachChunk(ctx, ticket, begin, func(c *chunk) error { return b.writeOrDefer(ctx, c, scan, last) })
 	if err == nil {
 		b.scanned = scan
 	}
@@ -95,9 +96,10 @@ func (b *bucketCopy) saveScanOffset(ctx context.Context, offset, changesFrom int
 	return b.save(ctx)
 }
 
-func (b *bucketCopy) writeOrDefer(ctx context.Context, all arrow.RecordBatch, scan *rowScan, last *lastChanges) error {
+func (b *bucketCopy) writeOrDefer(ctx context.Context, c *chunk, scan *rowScan, last *lastChanges) error {
 	a := b.copier.attempt
-	matching, _, err := a.plan.where.apply(ctx, all)
+	all := c.rows()
+	matching, inChunk, err := a.plan.where.apply(ctx, all)
 	if err != nil {
 		return err
 	}
@@ -112,7 +114,7 @@ func (b *bucketCopy) writeOrDefer(ctx context.Context, all arrow.RecordBatch, sc
 		case err != nil:
 			return err
 		case offset < 0:
-			positions = append(positions, int32(row))
+			positions = append(positions, inChunk[row])
 		case offset < b.at.Next:
 			scan.deferRow(offset)
 			done--
@@ -121,11 +123,10 @@ func (b *bucketCopy) writeOrDefer(ctx context.Context, all arrow.RecordBatch, sc
 	scan.rows += all.NumRows()
 	scan.leftOut += all.NumRows() - matching.NumRows()
 	b.copier.rows.Add(done)
-	rows, err := take(matching, positions)
+	earlier, err := b.numberCurrentRows(c, positions, last.earlierMs)
 	if err != nil {
 		return err
 	}
-	earlier := b.number(rows, last.earlierMs)
 	earlier.onlyMissing = scan.isRepeated
 	return b.convertAndWrite(ctx, b.toRows, earlier)
 }
@@ -154,7 +155,10 @@ func (c *copier) writeDeferredRows(ctx context.Context, toRows *transform, chang
 		}
 		b.scanned.unwritten -= int64(bitutil.CountSetBits(b.scanned.deferred, first, rows))
 		parts = append(parts, batch.rows)
-		all.origins = append(all.origins, b.number(batch.rows, batch.commitMs).origins...)
+		for _, o := range b.number(batch.rows, batch.commitMs).origins {
+			o.writtenMs = batch.writtenMs
+			all.origins = append(all.origins, o)
+		}
 		all.onlyMissing = all.onlyMissing || b.scanned.isRepeated
 	}
 	all.rows = arrowbatch.Concatenate(parts[0].Schema(), parts)

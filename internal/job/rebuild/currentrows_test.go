@@ -292,3 +292,26 @@ func TestVersionedDeletesExpireOnTimeDespiteRebuilds(t *testing.T) {
 		}
 	})
 }
+
+func TestRowsExpireByTheirLastWriteDespiteRebuildsWithoutTheirChanges(t *testing.T) {
+	const schema = "id int32, v int64"
+	options := protocol.Options{PrimaryKey: []string{"id"}, Buckets: 2, RowTTLMs: (10 * time.Hour).Milliseconds()}
+	run(t, schema, options, func(t *testing.T, r *rig) {
+		for _, rows := range []string{"[2,1] [4,1]", "[1,1] [5,1]", "[3,1]"} {
+			r.write(schema, rows)
+			r.node.Jump(2 * time.Hour)
+		}
+		r.trimBefore(r.node.Now().UnixMilli())
+		r.write(schema, "[6,1]")
+		// The second finds all rows in the changelog, with the times of their copies. The third leaves one out.
+		for _, shape := range []protocol.Reshape{{Buckets: 3}, {Buckets: 1}, {Where: "id != 5"}} {
+			r.rebuild(shape)
+			r.node.Jump(time.Hour)
+		}
+		for _, want := range []string{"[1,1] [2,1] [3,1] [4,1] [6,1]", "[1,1] [3,1] [6,1]", "[3,1] [6,1]", "[6,1]", ""} {
+			r.node.Pass(20 * time.Minute)
+			require.Equal(t, want, r.rows())
+			r.node.Jump(100 * time.Minute)
+		}
+	})
+}

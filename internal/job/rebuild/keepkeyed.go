@@ -130,6 +130,7 @@ func (c *copier) copyAgain(ctx context.Context, b bucket, oldKeys map[string]boo
 	}
 	ticket := b.ticket(a.old)
 	ticket.Snapshot = true
+	ticket.MarkWriteTimes = a.keepsWriteTimes()
 	return copying.eachChunk(ctx, ticket, nil, func(ch *chunk) error {
 		rows := ch.rows()
 		keys := rowcodec.NewKeys(rows, a.old.Options.PrimaryKey)
@@ -141,10 +142,10 @@ func (c *copier) copyAgain(ctx context.Context, b bucket, oldKeys map[string]boo
 				positions = append(positions, int32(row))
 			}
 		}
-		rows, err := take(rows, positions)
-		if err == nil {
-			err = copying.convertAndWrite(ctx, toRows, copying.number(rows, a.stagedMs())) // or the latest time that the new bucket has
+		chosen, err := copying.numberCurrentRows(ch, positions, a.stagedMs()) // or the latest time that the new bucket has
+		if err != nil {
+			return err
 		}
-		return err
+		return copying.convertAndWrite(ctx, toRows, chosen)
 	})
 }

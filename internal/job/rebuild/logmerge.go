@@ -25,6 +25,7 @@ type logBatch struct {
 	rows             arrow.RecordBatch
 	changes          []byte // of a changelog
 	offset, commitMs int64
+	writtenMs        int64 // see [origin.writtenMs]
 	// buffered is what the batch adds to the merge's field of that name.
 	buffered int64
 }
@@ -165,10 +166,13 @@ func (m *logMerge) scan(ctx context.Context, b bucket, from, to int64) iter.Seq2
 	return func(yield func(logBatch, error) bool) {
 		ticket := b.rangeTicket(m.attempt.old, from, to)
 		ticket.Merge = false // which would lose the times
+		ticket.MarkWriteTimes = m.attempt.keepsWriteTimes()
 		isOpen := true
 		err := m.attempt.service.scan(ctx, ticket, func(rows arrow.RecordBatch, info protocol.Batch) error {
 			if isOpen && rows.NumRows() > 0 {
-				isOpen = yield(logBatch{rows: rows, changes: info.Changes, offset: info.BaseOffset, commitMs: info.CommitTimestamp}, nil)
+				batch := logBatch{rows: rows, changes: info.Changes, offset: info.BaseOffset, commitMs: info.CommitTimestamp}
+				batch.writtenMs = m.attempt.writeTimeOf(info)
+				isOpen = yield(batch, nil)
 			}
 			if !isOpen {
 				return errScanClosed

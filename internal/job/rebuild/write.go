@@ -32,10 +32,12 @@ type origin struct {
 	commitMs int64
 	// deletedMs is the same for the time from which a versioned delete is remembered.
 	deletedMs int64
+	// writtenMs is the same for the time from which a row expires, where 0 stands for its commit time.
+	writtenMs int64
 }
 
 func (o origin) hasTimesOf(other origin) bool {
-	return o.commitMs == other.commitMs && o.deletedMs == other.deletedMs
+	return o.commitMs == other.commitMs && o.deletedMs == other.deletedMs && o.writtenMs == other.writtenMs
 }
 
 // appendOrigins appends those of some consecutive rows.
@@ -260,6 +262,9 @@ func (a *attempt) batchOf(n numberedRows) tableservice.SourcedBatch {
 	}
 	if ms := n.origins[0].deletedMs; ms > 0 {
 		batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.DeleteTime(ms))
+	}
+	if ms := n.origins[0].writtenMs; ms > 0 {
+		batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.WrittenAt(ms))
 	}
 	if n.onlyMissing {
 		batch.Source.Ranges = append(batch.Source.Ranges, kvtablet.OnlyMissing())

@@ -187,6 +187,8 @@ type Scan struct {
 	Count bool `json:"count,omitempty"`
 	// MarkSource sets [protocol.Batch.Source] and [protocol.Batch.SourceRanges]. It does not go with Merge.
 	MarkSource bool `json:"mark_source,omitempty"`
+	// MarkWriteTimes sets [protocol.Batch.WrittenMs]. It is for a rebuild of a table with a row TTL, and so needs metadata level 12.
+	MarkWriteTimes bool `json:"mark_write_times,omitempty"`
 	// WithDropped lets a node read the columns of a rebuild's old table that were dropped since. It needs metadata level 11.
 	WithDropped bool `json:"with_dropped,omitempty"`
 	// Removed lets a SQL worker or a node read the rows that have left a log, while they are stored for its views. It needs metadata level 12.

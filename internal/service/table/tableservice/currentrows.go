@@ -51,6 +51,9 @@ func (sc *scanner) sendRowsOf(ctx context.Context, open *tablethost.Bucket) erro
 	if sc.ticket.Deleted {
 		scan.OnlyDeleted()
 	}
+	if sc.ticket.MarkWriteTimes {
+		scan.WithWriteTimes()
+	}
 	sc.next = scan.Offset
 	sc.sender.highWatermark = open.Log.HighWatermark()
 	if offset := sc.offsetToRead(ctx, scan.Offset); offset < scan.Offset {
@@ -114,6 +117,7 @@ type currentRows struct {
 	read      int64             // how many rows were tested
 	matching  arrow.RecordBatch // with the columns to send
 	deletedMs []int64           // of the matching rows, if they are versioned deletes
+	writtenMs []int64           // of the matching rows, if the ticket asks for them
 }
 
 // nextCurrentRows reads up to limit rows. Of those that do not match, it decodes only the columns that the filter tests. It
@@ -146,6 +150,7 @@ func (sc *scanner) nextCurrentRows(ctx context.Context, part *kvtablet.Scan, lim
 		encoded.Keep(matches)
 	}
 	step.deletedMs = encoded.DeletedMs
+	step.writtenMs = encoded.WrittenMs
 	step.matching, err = encoded.Decode(sc.columns.sent)
 	return step, err
 }
@@ -160,6 +165,9 @@ func (sc *scanner) sendCurrentBatch(step currentRows) error {
 	info := sc.asInserts(rows)
 	if sc.ticket.Deleted {
 		info.DeletedMs = step.deletedMs[:rows.NumRows()]
+	}
+	if step.writtenMs != nil {
+		info.WrittenMs = step.writtenMs[:rows.NumRows()]
 	}
 	return sc.sender.encode(sc.sender.streamColumns(sc.sender.withChanges(rows, info.Changes)), info)
 }

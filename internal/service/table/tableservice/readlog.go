@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sort"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -135,6 +136,9 @@ func (sc *scanner) sendBatch(ctx context.Context, b arrowbatch.Batch, to int64, 
 		if sc.ticket.MarkSource {
 			markSource(&info, b.Source())
 		}
+		if sc.ticket.MarkWriteTimes {
+			markWriteTimes(&info, b.Source(), rows)
+		}
 		if !b.AppendOnly() {
 			info.Changes = b.Changes()[sc.next-h.BaseOffset:][:rows]
 		}
@@ -174,6 +178,12 @@ func markSource(info *protocol.Batch, source *arrowbatch.Source) {
 		if r.Last >= r.First {
 			info.SourceRanges = append(info.SourceRanges, protocol.SourceRange{Partition: r.Partition, First: r.First, Last: r.Last})
 		}
+	}
+}
+
+func markWriteTimes(info *protocol.Batch, source *arrowbatch.Source, rows int64) {
+	if ms := kvtablet.WriteTimeOf(source, info.CommitTimestamp); ms < info.CommitTimestamp {
+		info.WrittenMs = slices.Repeat([]int64{ms}, int(rows))
 	}
 }
 

@@ -110,6 +110,8 @@ func checkScan(t flightrpc.Scan, version arrowcast.Version, keyed bool) (arrowca
 		err = invalid("the current rows of a primary-key table have no offsets, times or max_bytes: read its changes")
 	case t.Deleted && (!t.Snapshot || t.Op != flightrpc.OpScan || t.Count || t.Changes):
 		err = invalid("deleted is for a scan with snapshot, and without count or changes")
+	case t.MarkWriteTimes && (!keyed || t.Filter != "" || t.Deleted || len(t.At) > 0 || t.Planned != nil || (t.Merge && !t.Snapshot)):
+		err = invalid("mark_write_times is for all current rows of a primary-key bucket, or for all its changes without merge")
 	case t.KeyOrder != "" && t.KeyOrder != flightrpc.Ascending && t.KeyOrder != flightrpc.Descending:
 		err = invalid("key_order is %q or %q", flightrpc.Ascending, flightrpc.Descending)
 	case t.KeyOrder != "" && (!t.Snapshot || t.Op != flightrpc.OpScan || t.Limit == nil || t.Count):
