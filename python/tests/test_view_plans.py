@@ -447,6 +447,13 @@ class ViewPlanTest(unittest.TestCase):
         rig.run()
         self.assertEqual((rig.shown(), rig.outcome), (rig.expected(), {"failing": -2}))
 
+    def test_a_replaced_log_may_have_thousands_of_failing_rows(self) -> None:
+        rig = Rig("select sum(city::int) s from log", has_outlived=True)
+        for city in ["seven"] * 1100 + ["7"]:
+            rig.sources["default.log"].write(fact(city=city))
+        rig.run()
+        self.assertEqual((rig.outcome, [row["s"] for row in rig.view.rows.values()]), ({"failing": 1100}, [7]))
+
     def test_generated_joins_of_subqueries_equal_their_queries(self) -> None:
         first = int(os.environ.get("TEST_SEED", "1")) * 1000
         for seed in range(first, first + 60):

@@ -96,8 +96,8 @@ func (w *worker) round(ctx context.Context, s situation, next step, p *pace) err
 // mayNeedFewerRows reports whether a round has failed in a way that smaller ones could avoid.
 func (s situation) mayNeedFewerRows(next step, err error) bool {
 	isExhausted := tableservice.KindOf(err) == tableservice.Exhausted
-	if !next.isFull(s.def) {
-		return isExhausted
+	if isExhausted && !next.isFull(s.def) {
+		return true
 	}
 	isTooSlow := err != nil && strings.Contains(tableservice.Message(err), "sql-timeout")
 	return s.canBeFilledInSlices() && (isExhausted || isTooSlow)

@@ -13,8 +13,6 @@ from tidemark._engine.names import INTERNAL
 from .sql import Session, listed
 
 _CHANGE, _NUMBER = (f"{INTERNAL}{name}" for name in ("change", "number"))
-# A search for the rows on which a query fails gives up after so many failures.
-_MAX_FAILURES = 2000
 
 
 class MissingRowsError(Exception):
@@ -95,19 +93,16 @@ class Changes:
 
 
 def _without_failing(session: Session, rows: pa.Table, attempt: Callable[[str], object]) -> pa.Table:
-    """Halves the rows until each part passes, or is one row."""
+    """Halves the rows until each part passes, or is one row. If that takes too long, the server gives the next round fewer."""
     duckdb = sys.modules["duckdb"]
     passed = [rows.slice(0, 0)]
     untried = [rows] if rows.num_rows else []
-    failures = 0
     while untried:
         part = untried.pop()
         try:
-            attempt(session.load(part))
+            with session.scratch():
+                attempt(session.load(part))
         except (duckdb.DataError, duckdb.InvalidInputException):
-            failures += 1
-            if failures > _MAX_FAILURES:
-                raise
             if half := part.num_rows // 2:
                 untried += [part.slice(half), part.slice(0, half)]
         else:

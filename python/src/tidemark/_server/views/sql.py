@@ -1,6 +1,7 @@
 """What the planning and the rounds of a view do in DuckDB. Queries run unchanged, with other rows under the names of their tables."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
@@ -35,6 +36,7 @@ class Session:
         self.cursor = cursor
         self._numbers = count()
         self._schemas = {"memory.main"}
+        self._tables: list[str] = []
 
     def configure(self, settings: Mapping[str, str]) -> None:
         """The settings end with the cursor."""
@@ -48,13 +50,26 @@ class Session:
         """Runs a query, and returns the table that has its result."""
         table = quote_name(self.new_name())
         self.cursor.execute(f"CREATE TEMP TABLE {table} AS {query}").fetchall()
+        self._tables.append(table)
         return table
+
+    @contextmanager
+    def scratch(self) -> Iterator[None]:
+        """Drops the tables that are made within it."""
+        first = len(self._tables)
+        try:
+            yield
+        finally:
+            while len(self._tables) > first:
+                self.cursor.execute(f"DROP TABLE {self._tables.pop()}")
 
     def load(self, rows: pa.Table) -> str:
         """Returns a table with a copy of some rows. DuckDB reads that faster than Arrow, and knows its size."""
         name = self.new_name()
         self.cursor.register(name, rows)
-        return self.keep(f"FROM {quote_name(name)}")
+        table = self.keep(f"FROM {quote_name(name)}")
+        self.cursor.unregister(name)
+        return table
 
     def bind(self, source: str, query: str) -> None:
         """Makes the name of a source stand for the rows of a query."""
