@@ -95,6 +95,15 @@ class TestRowTTL:
         sessions.run("unique_key='id', row_ttl=0", query)
         assert ttl() == (None, None)
 
+    def test_a_replaced_model_keeps_its_row_ttl_unless_the_config_has_one(self, project: Any) -> None:
+        visits = Model(project, "visits")
+        query = "select 1 as id"
+        visits.run("unique_key='id'", query)
+        project.run_sql("alter table {schema}.visits set (row_ttl = '1h')")
+        for config, wanted in ("unique_key='id'", 3_600_000), ("unique_key='id', row_ttl=0", None):
+            visits.run(config, query, "--full-refresh")
+            assert describe_tables(project, "visits")[0]["options"].get("row_ttl_ms") == wanted
+
 
 class TestLaterRuns:
     def test_a_first_build_may_have_placeholders_and_a_blank_header(self, project: Any) -> None:

@@ -3,6 +3,7 @@
 import datetime as dt
 import itertools
 import json
+import re
 import subprocess
 import threading
 import time
@@ -89,6 +90,22 @@ class ViewTest(ServerTest):
             finally:
                 is_done.set()
             writer.result()
+
+    def test_a_replacement_keeps_the_listed_settings_that_fit_it(self) -> None:
+        day = dt.timedelta(days=1)
+        self.orders(primary_key="id", retention=day, row_ttl=day, row_ttl_column="at", lake=True, sort_by=["city", "total"])
+
+        def replaced(columns: str, keep: str) -> list[Any]:
+            self.run_command(f"sql 'create table @.next ({columns})'")
+            said = self.run_command(f"sql 'alter table @.orders replace with @.next keep ({keep})' 2>&1 || true")
+            options = self.db._connection.describe(self.named("@.orders")).options
+            return [options.get(name) for name in ("retention_ms", "row_ttl_ms", "lake", "sort_by")] + re.findall(r"loses its \w+|KEEP takes", said)
+
+        everything = "retention, row_ttl, lake"
+        self.assertEqual(replaced('id int primary key, city text, "at" timestamp', everything), [86_400_000, 86_400_000, True, ["city"]])
+        self.assertEqual(replaced("id int primary key", "retention, row_ttl"), [86_400_000, None, None, None, "loses its row_ttl"])
+        self.assertEqual(replaced("id int", everything), [None, None, None, None, "loses its retention"])
+        self.assertEqual(replaced("id int", "key"), [None, None, None, None, "KEEP takes"])
 
     def test_a_star_keeps_a_hidden_key_that_is_made_of_groups(self) -> None:
         self.orders(retention=dt.timedelta(days=400))

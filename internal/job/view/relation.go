@@ -42,7 +42,8 @@ func (rl *Relations) relation(name string) (r relation, err error) {
 
 // ReplaceRelation drops the table or view with a full name, if there is one, and gives that name to another, in one step. It needs the
 // rights of a drop and a rename. It returns once the materialized views that read the name have caught up, and warns of those that cannot.
-func (rl *Relations) ReplaceRelation(ctx context.Context, name, with string) error {
+// keep names the [keptSettings] that stay with the name.
+func (rl *Relations) ReplaceRelation(ctx context.Context, name, with string, keep []string) error {
 	if err := auth.AuthorizeCreate(ctx, name); err != nil {
 		return err
 	}
@@ -56,6 +57,9 @@ func (rl *Relations) ReplaceRelation(ctx context.Context, name, with string) err
 		return invalid("%q cannot replace itself", name)
 	}
 	if err := rl.prepareName(ctx, name); err != nil {
+		return err
+	}
+	if err := rl.keepSettings(ctx, name, with, keep); err != nil {
 		return err
 	}
 	var readers []dependent

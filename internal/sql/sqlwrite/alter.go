@@ -24,7 +24,9 @@ type alteration struct {
 	newName  name
 	// replacement is the table or view after REPLACE WITH.
 	replacement tableName
-	added       columnList
+	// kept names the settings after KEEP, which the replacement takes over.
+	kept  []string
+	added columnList
 	// mayExist names the added columns that have IF NOT EXISTS.
 	mayExist []string
 	defaults []defaultChange
@@ -48,6 +50,10 @@ func parseAlteration(p *parser) (a alteration) {
 	}
 	if !a.ifExists && p.take("replace", "with") {
 		a.replacement = p.tableName()
+		if p.take("keep", "(") {
+			a.kept = list(p, ",", func() string { return strings.ToLower(p.name().text) })
+			p.expect(")")
+		}
 		return a
 	}
 	list(p, ",", func() struct{} {
@@ -200,7 +206,7 @@ func (a alteration) replace(ctx context.Context, s *Service, session Session) er
 	if auth.IsTemporary(replaced) || auth.IsTemporary(replacement) {
 		return unsupported("REPLACE WITH does not apply to temporary tables")
 	}
-	return s.o.Relations.ReplaceRelation(ctx, s.newName(ctx, database, a.table.table()), replacement)
+	return s.o.Relations.ReplaceRelation(ctx, s.newName(ctx, database, a.table.table()), replacement, a.kept)
 }
 
 // keepUnkeyed is the least that a rebuild allows. The old table has no row that the new one lacks.

@@ -27,7 +27,7 @@ type Views interface {
 // Relations creates plain views and replaces tables and views. It checks the caller's rights itself.
 type Relations interface {
 	CreatePlain(ctx context.Context, view tablecatalog.PlainView, mayReplace bool) error
-	ReplaceRelation(ctx context.Context, name, with string) error
+	ReplaceRelation(ctx context.Context, name, with string, keep []string) error
 }
 
 // viewCommand has no rows. It acts at its end, when its worker is free to plan the view and to run its rounds.

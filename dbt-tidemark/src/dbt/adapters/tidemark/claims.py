@@ -67,9 +67,9 @@ class Claim:
         if self._marker.identifier not in [each.identifier for each in _listing(self._adapter, self.target)]:
             raise DbtRuntimeError(f"Another run of {self.target.identifier} has begun, so this one has stopped. Run it again after that one.")
 
-    def replace_with(self, staged: BaseRelation) -> None:
+    def replace_with(self, staged: BaseRelation, keeps_row_ttl: bool = True) -> None:
         self.check_held()
-        self._adapter.execute(f"alter table {self.target} replace with {staged}")
+        self._adapter.execute(staging.replace_statement(self.target, staged, keeps_row_ttl))
         for relation in self._unfinished:  # until then, the server refuses to append them to the newer table
             self._adapter.execute(staging.drop_statement(relation))
 

@@ -179,7 +179,7 @@ class IncrementalRun:
             if self._check_key(staged, columns, is_needed=self._settings.merges or bool(self._settings.row_ttl)):
                 self._adapter.execute(f"alter table {staged} add primary key ({_listed(self._settings.key_among(columns))})")
         self._set_row_ttl(staged)
-        self._claim.replace_with(staged)
+        self._claim.replace_with(staged, keeps_row_ttl=self._settings.row_ttl is None)
 
     def _set_row_ttl(self, table: BaseRelation) -> None:
         """Without the setting, the table keeps the row TTL that it has."""

@@ -37,6 +37,12 @@ def committed_to(relation: BaseRelation) -> BaseRelation | None:
     return relation.incorporate(path={"identifier": name})
 
 
+def replace_statement(target: BaseRelation, staged: BaseRelation, keeps_row_ttl: bool = True) -> str:
+    """A model keeps the settings that it got outside dbt, or its rows would stop expiring and its lake would go."""
+    settings = "retention, lake, row_ttl" if keeps_row_ttl else "retention, lake"
+    return f"alter table {target} replace with {staged} keep ({settings})"
+
+
 def drop_statement(relation: BaseRelation) -> str:
     return f"drop {kind(relation)} if exists {relation}"
 
