@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
 // Positions tells how far the views of a table have read it. It goes by their checkpoints in the metadata, so it also knows of those
@@ -31,6 +32,8 @@ type sourceReader struct {
 	mayKeepExpired bool
 	// readsRemoved says that the view runs, and takes out the rows that leave a log.
 	readsRemoved bool
+	// readsChanges says that the view runs, and that its rounds need not read all rows.
+	readsChanges bool
 	interval     time.Duration
 	last         checkpoint
 }
@@ -106,14 +109,27 @@ func (r *sourceReader) removedWait(c checkpoint) time.Duration {
 	return 0
 }
 
-// OfRemovedRows returns what the views of a log need of the rows that leave one of its buckets. A view that is paused or stopped needs
+// needsPartition reports whether the view is about to note that a primary-key bucket is empty, provided that it is.
+func (r *sourceReader) needsPartition(state *meta.State, t *meta.Table, b bucket) bool {
+	c := r.checkpoint(state)
+	read := c.Sources[t.Name]
+	runsSoon := r.readsChanges && !c.IsStopped && r.interval <= maxRemovedInterval && !hasEnded(state, r.table)
+	return runsSoon && read.Table == t.ID && read.Buckets[b].EmptyAt != read.Buckets[b].End
+}
+
+// OfRemovedRows returns what the views of a table need of the rows that leave one of its buckets. A view that is paused or stopped needs
 // none, and is computed again.
 func (ps *Positions) OfRemovedRows(id meta.BucketID) (hold tablethost.ViewHold) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	state := ps.refreshLocked()
 	t, exists := state.TableByID(id.Table)
-	if !exists || t.Kind != meta.LogTable || state.Level() < meta.LevelRelease0120 {
+	if !exists || state.Level() < meta.LevelRelease0120 {
+		return hold
+	}
+	b := bucket{partition: id.Partition, number: id.Bucket}
+	if t.Kind != meta.LogTable {
+		hold.NeedsPartition = slices.ContainsFunc(ps.readers[t.Name], func(r *sourceReader) bool { return r.needsPartition(state, t, b) })
 		return hold
 	}
 	for _, r := range ps.readers[t.Name] {
@@ -124,7 +140,7 @@ func (ps *Positions) OfRemovedRows(id meta.BucketID) (hold tablethost.ViewHold) 
 		}
 		var from int64 // a view that is being computed from all rows needs whatever is removed meanwhile
 		if read := c.Sources[t.Name]; read.Table == t.ID {
-			from = read.Buckets[bucket{partition: id.Partition, number: id.Bucket}].Start
+			from = read.Buckets[b].Start
 		}
 		if hold.Wait == 0 || from < hold.From {
 			hold.From = from
@@ -207,6 +223,7 @@ func (ps *Positions) refreshLocked() *meta.State {
 		}
 		r := &sourceReader{table: id, sources: d.Planned.Sources, mayKeepExpired: !d.DropsExpired && d.Planned.onlyReadsChanges()}
 		r.readsRemoved = d.takesOutRemoved() && !d.Paused
+		r.readsChanges = d.Planned.Kind != protocol.PlanFull && !d.Paused
 		r.interval = d.interval()
 		ps.byTable[id] = r
 		for _, source := range d.Planned.Sources {

@@ -179,3 +179,25 @@ func TestAViewHoldsTheChangesThatItsReadersUndo(t *testing.T) {
 	require.EqualValues(t, 3, heldAfter(checkpoint{View: endingAt(8), LastWhole: &snapshot{View: endingAt(3)}}), "between two slices")
 	require.EqualValues(t, 9, heldAfter(checkpoint{View: endingAt(9)}))
 }
+
+func TestARunningViewHoldsAKeyedPartitionUntilItHasNotedThatItIsEmpty(t *testing.T) {
+	for _, c := range []struct {
+		read             span
+		isPaused, isHeld bool
+	}{{read: span{End: 8}, isHeld: true}, {read: span{End: 8, EmptyAt: 8}}, {read: span{End: 8}, isPaused: true}} {
+		log := logAtLevel(t, meta.NewestLevel)
+		tables := tablecatalog.New(log, tablecatalog.Options{})
+		var ids []meta.TableID
+		for _, name := range []string{"default.source", "default.view"} {
+			schema := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
+			created, err := tables.Create(t.Context(), name, schema, protocol.Options{PrimaryKey: []string{"n"}})
+			require.NoError(t, err)
+			ids = append(ids, created.ID)
+		}
+		d := &definition{Paused: c.isPaused, Planned: planned{ViewPlan: protocol.ViewPlan{Kind: protocol.PlanAdd, Sources: []string{"default.source"}}}}
+		last := checkpoint{Sources: moment{"default.source": {Table: ids[0], Buckets: map[bucket]span{{}: c.read}}}}
+		require.NoError(t, jobrecord.Save(t.Context(), log, tablecatalog.ViewKey(ids[1]), d, nil))
+		require.NoError(t, saveRecord(t.Context(), log, checkpointKey(ids[1]), 0, last))
+		require.Equal(t, tablethost.ViewHold{NeedsPartition: c.isHeld}, NewPositions(log).OfRemovedRows(meta.BucketID{Table: ids[0]}), c)
+	}
+}

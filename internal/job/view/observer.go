@@ -36,6 +36,8 @@ func (ob *observer) observe(ctx context.Context, t *tablecatalog.Table) (observe
 	defer cancel()
 	state := ob.o.Meta.View()
 	o := observed{table: t, Table: t.ID, Buckets: map[bucket]span{}, keptFrom: map[bucket]int64{}}
+	// The server removes a partition some time after its last row and its last change have gone.
+	notesEmptied := t.Keyed() && t.Partitioned && t.Options.EffectiveRetentionMs() > 0 && state.Level() >= meta.LevelRelease0120
 	for partition := range t.Partitions() {
 		for number := range partition.Buckets() {
 			b := bucket{partition: partition.ID, number: number}
@@ -47,7 +49,11 @@ func (ob *observer) observe(ctx context.Context, t *tablecatalog.Table) (observe
 			if err != nil {
 				return o, err
 			}
-			o.Buckets[b] = span{Start: min(extent.Start, end), End: end}
+			offsets := span{Start: min(extent.Start, end), End: end}
+			if notesEmptied && tablethost.HasNoRows(ob.o.Meta, o.id(b), end) {
+				offsets.EmptyAt = end
+			}
+			o.Buckets[b] = offsets
 			if extent.KeptFrom() < extent.Start {
 				o.keptFrom[b] = extent.KeptFrom()
 			}

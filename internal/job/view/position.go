@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -40,6 +41,16 @@ func (b *bucket) UnmarshalText(text []byte) error {
 type span struct {
 	Start int64 `json:"s,omitempty"`
 	End   int64 `json:"e,omitempty"`
+	// EmptyAt is an end at which a primary-key bucket is known to have no current rows. It needs metadata level 12.
+	EmptyAt int64 `json:"z,omitempty"`
+}
+
+// hasNoRows reports whether a bucket of a table is known to have no rows at the end. The rows of a key outlast its changes.
+func (s span) hasNoRows(t *tablecatalog.Table) bool {
+	if t.Keyed() {
+		return s.EmptyAt == s.End
+	}
+	return s.Start == s.End
 }
 
 func (p position) id(b bucket) meta.BucketID {
@@ -111,7 +122,7 @@ func (p position) endingAt(earlier position) position {
 	buckets := map[bucket]span{}
 	for b, now := range p.Buckets {
 		end := earlier.Buckets[b].End
-		buckets[b] = span{Start: min(now.Start, end), End: end}
+		buckets[b] = span{Start: min(now.Start, end), End: end, EmptyAt: now.EmptyAt}
 	}
 	p.Buckets = buckets
 	p.LastCommit = earlier.LastCommit

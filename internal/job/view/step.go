@@ -153,6 +153,8 @@ func (s situation) addSource(p *step, name string, now observed) {
 			s.dropBucket(p, name, now, was.id(b), before)
 		case after.End < before.End:
 			p.restart = fmt.Sprintf("its source %q was restored to an earlier state", name)
+		case now.table.Keyed() && after.hasNoRows(now.table) && !before.hasNoRows(now.table): // which cannot be told once it is dropped
+			p.isDue = true
 		}
 	}
 	if s.takesSlices(now) {
@@ -193,8 +195,8 @@ func (s situation) areTooMany(changes int64) bool {
 // dropBucket takes a partition that is gone as expired if it was empty or the table has a retention, unless a user has dropped its rows.
 func (s situation) dropBucket(p *step, name string, now observed, id meta.BucketID, before span) {
 	p.isDue = true
-	isEmpty := before.Start == before.End
-	if isEmpty && !now.table.Keyed() && !s.keepsRemoved(now) { // the view has none of its rows
+	isEmpty := before.hasNoRows(now.table)
+	if isEmpty && !s.keepsRemoved(now) { // the view has none of its rows
 		return
 	}
 	retentionMs := now.table.Options.RetentionMs

@@ -54,7 +54,14 @@ func TestAStepFollowsWhatHasHappenedToASource(t *testing.T) {
 		"recomputed rows expire": {
 			between(protocol.PlanRecompute, log, was, partitions(span{Start: 1, End: 10})), result{isDue: true, hasChanges: true, restarts: true},
 		},
-		"read changes expire": {between(protocol.PlanAdd, keyed, was, partitions(span{Start: 10, End: 10})), result{}},
+		"read changes expire":          {between(protocol.PlanAdd, keyed, was, partitions(span{Start: 10, End: 10})), result{}},
+		"a keyed partition is emptied": {between(protocol.PlanAdd, keyed, was, partitions(span{End: 10, EmptyAt: 10})), result{isDue: true}},
+		"an emptied keyed partition goes": {
+			between(protocol.PlanAdd, keyed, partitions(span{End: 10, EmptyAt: 10}), partitions()), result{isDue: true},
+		},
+		"a refilled keyed partition goes": {
+			between(protocol.PlanAdd, keyed, partitions(span{Start: 12, End: 12, EmptyAt: 10}), partitions()), result{isDue: true, hasChanges: true, restarts: true},
+		},
 		"unread changes expire": {
 			between(protocol.PlanAdd, keyed, was, partitions(span{Start: 11, End: 11})), result{isDue: true, hasChanges: true, restarts: true},
 		},

@@ -15,12 +15,14 @@ import (
 // removedPoll is how often an open bucket looks whether its views have passed the removed rows.
 const removedPoll = 5 * time.Second
 
-// ViewHold is what the views of a log ask of one bucket. The zero value keeps nothing.
+// ViewHold is what the views of a table ask of one bucket. The zero value keeps nothing.
 type ViewHold struct {
 	// From is the first offset whose row is still part of some view.
 	From int64
 	// Wait is how long removed rows stay for them at least. They never stay for more than three times as long.
 	Wait time.Duration
+	// NeedsPartition says that a view has yet to note that a primary-key bucket has no rows. Without it, the view would be computed again.
+	NeedsPartition bool
 }
 
 // KeptRows bounds the removed rows that a bucket stores for views.

@@ -28,7 +28,12 @@ func (ss *storedState) loadBytes(id meta.BucketID, log logtablet.Summary) int64 
 
 // hasNoRows is [Host.HasNoRows].
 func (ss *storedState) hasNoRows(id meta.BucketID, offset int64) bool {
-	snapshot := kvtablet.DescribeSnapshot(tablecatalog.Snapshots{Log: ss.o.Meta}, manifestKey(id))
+	return HasNoRows(ss.o.Meta, id, offset)
+}
+
+// HasNoRows is [Host.HasNoRows] for a bucket of any node.
+func HasNoRows(log *meta.Log, id meta.BucketID, offset int64) bool {
+	snapshot := kvtablet.DescribeSnapshot(tablecatalog.Snapshots{Log: log}, manifestKey(id))
 	return snapshot.Empty && snapshot.Offset == offset
 }
 

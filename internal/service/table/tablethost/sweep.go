@@ -211,7 +211,8 @@ func (sw *sweeper) removeEmptied(ctx context.Context, id meta.TableID, t *tableS
 func (sw *sweeper) isHeld(view *meta.State, table meta.TableID, p *meta.Partition) bool {
 	for n, b := range p.Buckets() {
 		s, _ := view.Stream(b.Stream)
-		if sw.retainer.hold(meta.BucketID{Table: table, Partition: p.ID, Bucket: n}).Keeps(s.End, 0) {
+		id := meta.BucketID{Table: table, Partition: p.ID, Bucket: n}
+		if sw.retainer.hold(id).Keeps(s.End, 0) || sw.retainer.viewHold(id).NeedsPartition {
 			return true
 		}
 	}
