@@ -40,6 +40,21 @@ func (t *Table) HasDropped() bool {
 	return slices.ContainsFunc(t.Versions, func(earlier arrowcast.Version) bool { return !t.Newest().Has(earlier) })
 }
 
+// HasColumnsOf reports whether the table has each column of one that it has replaced, under the name that its rebuilds have left it.
+func (t *Table) HasColumnsOf(former *Table) bool {
+	renames, _ := t.Lineage().RenamesSince(former.Identity())
+	ids := former.counterparts(t)
+	was, now := former.Newest(), t.Newest()
+	for i, f := range was.Schema.Fields() {
+		id, stays := ids[was.Fields[i]]
+		at := slices.Index(now.Fields, id)
+		if !stays || at < 0 || now.Schema.Field(at).Name != renames.Name(f.Name) {
+			return false
+		}
+	}
+	return true
+}
+
 // counterparts is [arrowcast.Version.Counterparts] for a replaced table and the present one.
 func (t *Table) counterparts(present *Table) map[int32]int32 {
 	moved, isKnown := present.Lifecycle.Moved[t.ID]

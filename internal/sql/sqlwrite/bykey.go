@@ -65,6 +65,9 @@ func (cw *constantWrite) changeByKey(ctx context.Context, a *Attempt, session Se
 		return nil, err
 	}
 	counts, err := c.run(given, session, len(sets))
+	if err == nil && c.leavesKeys { // their lookups may have seen a change since that check, and the commit would not notice it
+		err = session.Transaction.checkUnchanged(w, given)
+	}
 	if err == nil && a.batch == nil {
 		err = w.store(errChangedTwice)
 	}

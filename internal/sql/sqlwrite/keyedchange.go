@@ -28,6 +28,8 @@ type keyedChange struct {
 	sliceKeys  int64
 	// counts has the number of changed rows for each set of parameters.
 	counts []int64
+	// leavesKeys is set once a key is known to stay as it is.
+	leavesKeys bool
 }
 
 // keyState is what the given rows so far have done to a key.
@@ -216,6 +218,9 @@ func (c *keyedChange) apply(slice *keySlice, state *keyState, row int) error {
 	if changes {
 		state.lastSet = set
 		c.counts[set]++
+	}
+	if number == state.lastRow && state.lastSet < 0 {
+		c.leavesKeys = true
 	}
 	if number == state.lastRow && state.lastSet >= 0 {
 		state.inserted = nil

@@ -221,12 +221,18 @@ func (t *Transaction) Commit() error {
 // checkColumnsRemain returns a conflict if a table was dropped, or one of its columns dropped or renamed. Rows are stored by the
 // names of their columns, so their values could otherwise reach another one.
 func (s *Service) checkColumnsRemain(former *tablecatalog.Table) error {
-	now, err := s.o.Catalog.ByID(former.ID)
-	if isMissing(err) {
-		if _, err = s.successor(former); isMissing(err) {
-			return conflict(former)
-		}
+	present, err := s.successor(former)
+	switch {
+	case isMissing(err):
+		return conflict(former)
+	case err != nil:
 		return err
+	case present.ID != former.ID && !present.HasColumnsOf(former):
+		return conflict(former)
+	}
+	now, err := s.o.Catalog.ByID(former.ID)
+	if isMissing(err) { // only its successor is left
+		return nil
 	}
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
@@ -158,6 +159,23 @@ func TestATransactionWithASnapshotRefusesARowThatHasChangedSince(t *testing.T) {
 	})
 }
 
+func TestATransactionWithASnapshotRefusesARowThatChangesJustBeforeItsLookup(t *testing.T) {
+	for own, other := range map[string]string{
+		"update t set n = 1 where id = 2":                      "delete from t where id = 2",
+		"insert into t (id) values (7) on conflict do nothing": "insert into t (id) values (7)",
+	} {
+		withTables(t, func(t *testing.T, r *rig) {
+			r.createNoted(fourBuckets)
+			within, _ := r.beginAtSnapshot(false)
+			within.session.Admit = func(context.Context, arrow.RecordBatch) error {
+				r.expect(other, ok)
+				return nil
+			}
+			within.expect(own, serializationFailure)
+		})
+	}
+}
+
 func TestATransactionRefusesAnotherTable(t *testing.T) {
 	withTables(t, func(t *testing.T, r *rig) {
 		r.expect("create table t (id bigint)", ok, "create table u (id bigint)", ok)
@@ -250,6 +268,16 @@ func TestACommitAfterAChangeOfItsTableIsWholeOrAConflict(t *testing.T) {
 			alter(r, protocol.Alteration{Rename: map[string]string{"n": "m"}})
 			r.expect(addN, ok)
 		}, false},
+		"truncated, and column dropped and added": {func(r *rig) {
+			r.expect("truncate t", ok)
+			alter(r, protocol.Alteration{Drop: []string{"n"}})
+			r.expect(addN, ok)
+		}, false},
+		"column renamed and added between two truncations": {func(r *rig) {
+			r.expect("truncate t", ok)
+			alter(r, protocol.Alteration{Rename: map[string]string{"n": "m"}})
+			r.expect(addN, ok, "insert into t (id) values (0)", ok, "truncate t", ok)
+		}, false},
 	} {
 		for _, options := range []protocol.Options{{}, {Buckets: 4}, oneBucket, fourBuckets} {
 			withTables(t, func(t *testing.T, r *rig) {
@@ -269,6 +297,20 @@ func TestACommitAfterAChangeOfItsTableIsWholeOrAConflict(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestTheRowsOfATransactionFollowALogThatWasReplacedTwice(t *testing.T) {
+	withTables(t, func(t *testing.T, r *rig) {
+		r.create(protocol.Options{})
+		r.runRebuilds()
+		within, tx := r.begin(r.ctx, Isolation{})
+		within.expect("insert into t values (1, 1)", ok)
+		for range 2 {
+			r.expect("insert into t values (0, 0)", ok, "truncate t", ok)
+		}
+		require.NoError(t, tx.Commit())
+		require.Equal(t, []string{"[1,1]"}, r.rows("t"))
+	})
 }
 
 func TestASnapshotHasTheRowsOfATableThatWasReplacedTwiceUntilTheyAreDropped(t *testing.T) {
