@@ -134,7 +134,8 @@ func (s *Plans) momentOfVersions(described []FoundTable, names []string, began r
 	var ends []bucketEnd
 	for _, t := range described {
 		if v := t.version; v != nil && !v.isApplying && slices.Contains(names, t.Name) {
-			m.Tables[t.Name] = TableAt{At: v.At, AtCommit: &v.lastCommit}
+			at := append([]protocol.BucketOffset{}, v.At...) // to the Python package, null means the newest rows of a lake
+			m.Tables[t.Name] = TableAt{At: at, AtCommit: &v.lastCommit}
 			ends = append(ends, endsAt(v.At)...)
 		}
 	}

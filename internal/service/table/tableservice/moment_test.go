@@ -247,18 +247,18 @@ func TestAQueryOfOneTableHasNoRowWithoutTheEarlierOnes(t *testing.T) {
 			writeNext := func() {
 				turn <- struct{}{}
 				defer func() { <-turn }()
-				r.node.Jump(time.Millisecond)
-				written = append(written, fmt.Sprintf("[%d,%d]", len(written)%3, len(written)))
-				r.write(w, written[len(written)-1])
+				for day := range 3 {
+					r.node.Jump(time.Millisecond)
+					written = append(written, fmt.Sprintf("[%d,%d]", day, len(written)))
+					r.write(w, written[len(written)-1])
+				}
 			}
 			r.Plans.now = func() time.Time { // which a log's pin asks before each bucket
 				writeNext()
 				return r.node.Now()
 			}
+			writeNext()
 			for range 3 {
-				writeNext()
-			}
-			for range 10 {
 				acknowledged := len(written)
 				p := r.query(r.beforeEachCall(writeNext))
 				writeNext()
@@ -294,6 +294,16 @@ func TestAQueryAsksBucketsAgainOnlyIfTheyHaveGrownSinceTheLastOne(t *testing.T) 
 			}
 		})
 	}
+}
+
+func TestTheMomentOfATableWithoutBucketsHasAnEmptyListOfOffsets(t *testing.T) {
+	run(t, logByDay, func(t *testing.T, r *rig) {
+		described := []FoundTable{{version: &TableVersion{}}}
+		described[0].Table = &protocol.Table{Name: "default.t"}
+		m, isMoment := r.Plans.momentOfVersions(described, []string{"default.t"}, r.Plans.seen.mark(r.node.Meta.View()))
+		require.True(t, isMoment)
+		require.Equal(t, []protocol.BucketOffset{}, m.Tables["default.t"].At)
+	})
 }
 
 func TestAnEndThatAnotherQueryHasFoundMeanwhileDoesNotSaveARound(t *testing.T) {
