@@ -71,15 +71,13 @@ func (s *Set) putBackWaiting() bool {
 	if len(dirs) == 0 {
 		return true
 	}
-	topics := map[string]bool{}
+	var topics []string
 	for _, dir := range dirs {
 		if name, err := logdir.ParseDirName(path.Base(dir)); err == nil {
-			topics[name.Partition.Topic] = true
+			topics = append(topics, name.Partition.Topic)
 		}
 	}
-	for _, topic := range slices.Sorted(maps.Keys(topics)) {
-		defer s.names.lock(topic)()
-	}
+	defer s.names.lockAll(topics)()
 	find := func(topic [16]byte, index int32) (string, bool) {
 		dir, ok := s.waits.find(topic, index)
 		return dir, ok && slices.Contains(dirs, dir) && s.data.IsStillOf(dir, topic)

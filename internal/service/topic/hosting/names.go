@@ -1,6 +1,7 @@
 package hosting
 
 import (
+	"slices"
 	"strings"
 	"sync"
 )
@@ -38,6 +39,24 @@ func (n *nameLocks) lock(name string) (unlock func()) {
 		defer n.mu.Unlock()
 		if l.users--; l.users == 0 {
 			delete(n.held, name)
+		}
+	}
+}
+
+// lockAll is lock for several names. It takes each of their locks once, and in a fixed order.
+func (n *nameLocks) lockAll(names []string) (unlock func()) {
+	keys := make([]string, len(names))
+	for i, name := range names {
+		keys[i] = strings.ToLower(name)
+	}
+	slices.Sort(keys)
+	var unlocks []func()
+	for _, key := range slices.Compact(keys) {
+		unlocks = append(unlocks, n.lock(key))
+	}
+	return func() {
+		for _, unlock := range unlocks {
+			unlock()
 		}
 	}
 }
