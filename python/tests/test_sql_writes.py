@@ -8,6 +8,8 @@ from decimal import Decimal
 from typing import Any
 
 import duckdb
+import numpy as np
+import pandas as pd
 import pyarrow as pa
 from support import ServerTest, shell
 
@@ -99,10 +101,14 @@ class SQLWriteTest(ServerTest):
         rows = [{"one": each, "many": [each], "named": {"k": each}} for each in given]
         self.db.write(self.name, rows)
         self.db.write(self.name, {name: [row[name] for row in rows] for name in rows[0]})
+        frame = pd.DataFrame(rows, index=[2, 1, 0])
+        frame["many"] = frame["many"].map(np.array)
+        self.db.write(self.name, frame, index=False)
+        self.assertEqual(frame["one"][2], {"n": 1})
         shell(f"printf '%s\\n' {' '.join(shlex.quote(json.dumps(row)) for row in rows)} | tidemark write {self.name}")
         self.assertEqual(given[0], {"n": 1})
         units = self.rows("select one.n, one.unit, many[1].unit, named['k'].unit, count(*) from @ group by all order by 1")
-        self.assertEqual(units, [(1, "USD", "USD", "USD", 3), (2, None, None, None, 3), (3, "EUR", "EUR", "EUR", 3)])
+        self.assertEqual(units, [(1, "USD", "USD", "USD", 4), (2, None, None, None, 4), (3, "EUR", "EUR", "EUR", 4)])
 
     def test_an_insert_stores_its_own_time(self) -> None:
         now = {"tidemark.default_now": "true"}

@@ -9,6 +9,7 @@ from typing import Any
 import pyarrow as pa
 
 from .errors import InvalidError
+from .optional import is_instance
 
 _PER_SECOND = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
 _ESCAPED_BYTE = re.compile(rb"\\x([0-9A-F]{2})")
@@ -84,9 +85,17 @@ def with_defaults(data: Any, schema: pa.Schema) -> Any:
     """Completes the dicts that lack a column or field which others have. The server could not tell that from a null."""
     if not any(map(_has_defaults, schema)):
         return data
+    kinds = {field.name: field.type for field in schema}
     if isinstance(data, dict):
-        kinds = {field.name: field.type for field in schema}
-        return {name: _completed(values, kinds[name]) if name in kinds and isinstance(values, list) else values for name, values in data.items()}
+        return {name: _completed_column(values, kinds.get(name)) for name, values in data.items()}
+    if is_instance(data, "pandas", "DataFrame"):
+        frame = data.copy(deep=False)
+        for at, name in enumerate(data.columns):
+            series = data.iloc[:, at]
+            completed = _completed_column(series, kinds.get(str(name)))
+            if completed is not series:
+                frame.isetitem(at, completed.array)
+        return frame
     if not isinstance(data, list) or not all(isinstance(row, Mapping) for row in data):
         return data
     return _completed_dicts(data, schema)
@@ -94,6 +103,20 @@ def with_defaults(data: Any, schema: pa.Schema) -> Any:
 
 def _has_defaults(field: pa.Field) -> bool:
     return has_default(field) or any(_has_defaults(field.type.field(at)) for at in range(field.type.num_fields))
+
+
+def _completed_column(values: Any, kind: pa.DataType | None) -> Any:
+    """Only a list, or a pandas series of objects, can have dicts. kind is None for a new column."""
+    if kind is None or not _has_defaults(pa.field("", kind)):
+        return values
+    if is_instance(values, "pandas", "Series") and values.dtype == object:
+        return type(values)(_completed(list(values), kind), index=values.index, dtype=object)
+    return _completed(values, kind) if isinstance(values, list) else values
+
+
+def _is_sequence(value: Any) -> bool:
+    """pandas keeps a list as an array of NumPy."""
+    return isinstance(value, list | tuple) or (is_instance(value, "numpy", "ndarray") and value.ndim == 1)
 
 
 def _completed(values: list[Any], kind: pa.DataType) -> list[Any]:
@@ -107,8 +130,8 @@ def _completed(values: list[Any], kind: pa.DataType) -> list[Any]:
         maps = [list(value.items()) if isinstance(value, dict) else value for value in values]
         items = iter(_completed([item for pairs in maps if isinstance(pairs, list) for _, item in pairs], kind.item_type))
         return [_with_items(value, items) if isinstance(value, dict | list) else value for value in values]
-    items = iter(_completed([item for value in values if isinstance(value, list | tuple) for item in value], kind.value_type))
-    return [[next(items) for _ in value] if isinstance(value, list | tuple) else value for value in values]
+    items = iter(_completed([item for value in values if _is_sequence(value) for item in value], kind.value_type))
+    return [[next(items) for _ in value] if _is_sequence(value) else value for value in values]
 
 
 def _with_items(entries: dict[Any, Any] | list[Any], items: Iterator[Any]) -> Any:
