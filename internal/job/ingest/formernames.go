@@ -43,6 +43,16 @@ func (w *worker) presentNames() formernames.Names {
 	return nil
 }
 
+// excludeFormerPaths applies [convert.WithFormerPaths] to a definition. before has the exclusions that it had until now.
+func (ds *definitions) excludeFormerPaths(d *definition, before []string) error {
+	t := ds.tableOf(d)
+	if t == nil || d.Topics != "" || len(d.Exclude) == 0 {
+		return nil
+	}
+	d.Exclude = convert.WithFormerPaths(d.Exclude, before, t.FormerNames(protocol.Reshape{}))
+	return d.check()
+}
+
 // hasSourceColumns reports whether the records for a table are events whose columns follow those of a database.
 func (d *definition) hasSourceColumns(t *tablecatalog.Table) bool {
 	return d.Format == protocol.FormatDebezium && !convert.IsDocumentKey(t.Options.PrimaryKey)

@@ -115,7 +115,10 @@ func (s *Service) newDefinition(ctx context.Context, body protocol.CreateIngesti
 	if _, options, err := convert.BestTable(d.IngestionSpec); err == nil { // which has a key if Debezium's events will bring one
 		tableservice.WarnOfRetention(ctx, d.Table, options)
 	}
-	return d, s.o.CatchUp(ctx)
+	if err := s.o.CatchUp(ctx); err != nil {
+		return nil, err
+	}
+	return d, s.definitions.excludeFormerPaths(d, nil)
 }
 
 func (s *Service) newLifecycle() *jobs.Lifecycle[*definition, *protocol.Ingestion] {
@@ -197,6 +200,9 @@ func (s *Service) Alter(ctx context.Context, body protocol.AlterIngestion) (*pro
 			if err := d.set(body.Set); err != nil {
 				return err
 			}
+		}
+		if err := s.definitions.excludeFormerPaths(d, former.Exclude); err != nil {
+			return err
 		}
 		if err := s.checker.checkAltered(ctx, d, body.Set); err != nil {
 			return err
