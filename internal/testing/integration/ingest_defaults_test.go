@@ -1,8 +1,10 @@
 package integration
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -42,6 +44,9 @@ var fieldKinds = []fieldKind{
 	{`{"type":"map","values":"string"}`, `{"k":"v"}`, "map<string, string>", []any{map[string]any{}, map[string]any{"a": "b"}}},
 }
 
+// otherDefaults has what a later version can make of a default.
+var otherDefaults = map[string]string{"7": "8", `"USD"`: `"NOK"`, `"NOK"`: `"SEK"`, "true": "false", `"none"`: `"some"`, "[1,2]": "[3]"}
+
 // historyField is named after its number, which no other field of the history has.
 type historyField struct {
 	fieldKind
@@ -68,6 +73,50 @@ func (v schemaVersion) next(random *rand.Rand, lastNumber *int) schemaVersion {
 		}
 	}
 	return v
+}
+
+// withDefaults returns v with the default that a function gives each field.
+func (v schemaVersion) withDefaults(choose func(place int, f historyField) string) schemaVersion {
+	for place := range v {
+		v[place] = slices.Clone(v[place])
+		for i, f := range v[place] {
+			v[place][i].avroDefault = choose(place, f)
+		}
+	}
+	return v
+}
+
+// fieldsByPath returns the columns of a table, and the fields within "one" and "many", by their paths.
+func fieldsByPath(columns []arrow.Field) map[string]arrow.Field {
+	fields := map[string]arrow.Field{}
+	for _, column := range columns {
+		fields[column.Name] = column
+		if column.Name == "many" {
+			column.Type = arrowcast.Children(column.Type)[0].Type
+		}
+		for _, f := range arrowcast.Children(column.Type) {
+			f.Name = column.Name + "." + f.Name
+			fields[f.Name] = f
+		}
+	}
+	return fields
+}
+
+func (f historyField) path(place int) string { return []string{"", "one.", "many."}[place] + f.name() }
+
+// lastDefaults returns those fields of a table whose defaults have changed, with the last one that each has had.
+func lastDefaults(fields map[string]arrow.Field, versions []schemaVersion) *arrow.Schema {
+	changed := map[string]arrow.Field{}
+	for _, v := range versions {
+		for place := range v {
+			for _, f := range v[place] {
+				if stored, exists := fields[f.path(place)]; exists && slices.Contains(slices.Collect(maps.Values(otherDefaults)), f.avroDefault) {
+					changed[stored.Name] = arrowcast.WithDefault(stored, arrowcast.Default{JSON: f.avroDefault})
+				}
+			}
+		}
+	}
+	return arrow.NewSchema(slices.Collect(maps.Values(changed)), nil)
 }
 
 func (v schemaVersion) value(random *rand.Rand, id int) map[string]any {
@@ -206,17 +255,22 @@ type sentRecord struct {
 }
 
 func TestIngest_AHistoryOfSchemasGivesTheRowsThatTheNewestOneReads(t *testing.T) {
-	for i := range 12 {
-		l := []library{avroLibrary, protobufLibrary}[i%2]
-		isKeyed := i%4 >= 2
+	for i := range 18 {
+		l := []library{avroLibrary, protobufLibrary, avroLibrary}[i%3]
+		changesDefaults := i%3 == 2
+		isKeyed := i%2 == 1
 		t.Run(fmt.Sprint(l.format, i), func(t *testing.T) {
 			seed := sweep.Seed(t)
-			simulation.Run(t, func(t *testing.T) { checkSchemaHistory(t, l, isKeyed, rand.New(rand.NewPCG(seed, uint64(i)))) })
+			simulation.Run(t, func(t *testing.T) {
+				checkSchemaHistory(t, l, isKeyed, changesDefaults, rand.New(rand.NewPCG(seed, uint64(i))))
+			})
 		})
 	}
 }
 
-func checkSchemaHistory(t *testing.T, l library, isKeyed bool, random *rand.Rand) {
+// A changed default cannot reach the stored rows. Until a rebuild with the new one, every record that lacks the field must have the
+// default of its column, and reads must warn.
+func checkSchemaHistory(t *testing.T, l library, isKeyed, changesDefaults bool, random *rand.Rand) {
 	r := newIngestRig(t, 2)
 	var spec protocol.IngestionSpec
 	if isKeyed {
@@ -242,9 +296,19 @@ func checkSchemaHistory(t *testing.T, l library, isKeyed bool, random *rand.Rand
 	var newest schemaVersion
 	compare := func() {
 		require.Zero(t, r.caughtUp().Errors)
+		reader := newest
+		if changesDefaults {
+			fields := fieldsByPath(r.storedColumns())
+			reader = newest.withDefaults(func(place int, f historyField) string {
+				return cmp.Or(arrowcast.DefaultOf(fields[f.path(place)]).JSON, f.avroDefault)
+			})
+			if l.text(reader) != l.text(newest) {
+				require.Contains(t, r.warnings(), "another default")
+			}
+		}
 		var want, got []string
 		for _, record := range sent {
-			text, err := json.Marshal(l.read(t, record.schema, l.text(newest), record.data))
+			text, err := json.Marshal(l.read(t, record.schema, l.text(reader), record.data))
 			require.NoError(t, err)
 			want = append(want, string(text))
 		}
@@ -260,6 +324,11 @@ func checkSchemaHistory(t *testing.T, l library, isKeyed bool, random *rand.Rand
 	}
 	for lastNumber := 9; len(versions) < 5; {
 		newest = newest.next(random, &lastNumber)
+		if changesDefaults {
+			newest = newest.withDefaults(func(_ int, f historyField) string {
+				return cmp.Or([]string{"", otherDefaults[f.avroDefault]}[random.IntN(2)], f.avroDefault)
+			})
+		}
 		versions = append(versions, newest)
 		prefixes = append(prefixes, r.registerSchema("t-value", l.format, l.text(newest)))
 		for range 3 {
@@ -272,8 +341,22 @@ func checkSchemaHistory(t *testing.T, l library, isKeyed bool, random *rand.Rand
 		}
 	}
 	compare()
+	if changesDefaults {
+		followed := lastDefaults(fieldsByPath(r.storedColumns()), versions)
+		if followed.NumFields() > 0 {
+			r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: protocol.Schema{Schema: followed}}))
+		}
+		changesDefaults = false
+	}
 	r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
 	compare()
+	require.Empty(t, r.warnings())
+}
+
+func (r *ingestRig) storedColumns() []arrow.Field {
+	described, err := r.tables.DescribeTable(r.ctx, "rows")
+	require.NoError(r.t, err)
+	return described.Schema().Fields()
 }
 
 const idAndTotal = `{"name":"id","type":"long"},{"name":"total","type":"long"}`
@@ -342,6 +425,58 @@ func TestIngest_StopsAtANewFieldWhoseDefaultIsTooLarge(t *testing.T) {
 	}
 }
 
+func TestIngest_StopsAtANewColumnWhoseDefaultCannotBeConverted(t *testing.T) {
+	for name, test := range map[string]struct{ schema, value string }{
+		"not of its type":    {`"type":"int32","default":"many"`, "2"},
+		"no time of its day": {`"type":"string","name":"io.debezium.time.ZonedTimestamp","default":"soon"`, `"2026-01-31T08:00:00Z"`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium, Options: protocol.Options{Buckets: 1}})
+				c := r.connector()
+				c.keyType, c.fields = "int32", `{"field":"n","type":"int32","optional":true,"default":null}`
+				c.event("c", `"id":1`, `"n":1`)
+				c.stored()
+				c.fields += `,{"field":"added",` + test.schema + `}`
+				c.event("c", `"id":2`, `"n":2,"added":`+test.value)
+				c.send()
+				r.stopped(protocol.IngestionFailing, `the new field "added" has a default`)
+			})
+		})
+	}
+}
+
+func TestIngest_AFieldThatGainsADefaultLaterIsNullInEveryRecordThatLacksIt(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(protocol.IngestionSpec{})
+		first := r.register("t-value", idAndTotal)
+		r.produce(0, first+"\x02\x02", r.register("t-value", idAndTotal+`,{"name":"n","type":["null","int"],"default":null}`)+"\x04\x04\x00")
+		r.caughtUp()
+		r.produce(0, r.register("t-value", idAndTotal+`,{"name":"n","type":["int","null"],"default":7}`)+"\x06\x06\x00\x02")
+		r.restartWorker()
+		r.produce(0, first+"\x08\x08")
+		r.caughtUp()
+		require.Subset(t, r.jsonRows(), []string{`{"id":1,"total":1,"n":null}`, `{"id":4,"total":4,"n":null}`})
+		require.Contains(t, r.warnings(), "another default")
+	})
+}
+
+func TestIngest_ExcludesARenamedColumnByItsNewName(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(protocol.IngestionSpec{})
+		r.produce(0, `{"id":1,"pw":"a"}`)
+		r.caughtUp()
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"pw": "secret"}}))
+		require.NoError(t, r.alter(`{"exclude":["secret"]}`))
+		r.produce(0, `{"id":2,"pw":"b"}`)
+		r.caughtUp()
+		require.Equal(t, []string{`{"id":1,"secret":"a"}`, `{"id":2,"secret":null}`}, r.read("rows", "id", "secret"))
+	})
+}
+
 func TestIngest_ReadsWarnOfANewColumnThatTheSourceMayHaveComputed(t *testing.T) {
 	for name, test := range map[string]struct {
 		schema, value, older string
@@ -352,6 +487,7 @@ func TestIngest_ReadsWarnOfANewColumnThatTheSourceMayHaveComputed(t *testing.T) 
 		"serial":       {`"type":"int32","default":0`, "2", "0", true},
 		"named serial": {`"type":"int32","default":0,"parameters":{"__debezium.source.column.type":"SERIAL"}`, "2", "null", true},
 		"now":          {`"type":"int64","name":"io.debezium.time.MicroTimestamp","default":0`, "2", "null", true},
+		"epoch":        {`"type":"int64","name":"io.debezium.time.MicroTimestamp","default":0`, "0", "null", true},
 		"random text":  {`"type":"string","default":""`, `"x"`, `""`, true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -63,29 +63,30 @@ type avroFieldDefault struct {
 	constant arrowcast.Default
 }
 
-// defaultOf returns the default of the latest version that has one. If the table has that of an earlier version, it returns that
-// instead, so that a record gives the same row whenever it is stored.
-func (c *avroCompiler) defaultOf(member avroMember, at place, depth int) (latest avroFieldDefault) {
+// defaultOf returns for a new column the default of the latest version that has one. For any other it returns the one that the column
+// has, or else the one that the field was added with. So a record gives the same row whenever it is stored.
+func (c *avroCompiler) defaultOf(member avroMember, at place, depth int) (first avroFieldDefault) {
 	for v, f := range slices.Backward(member.fields.versions) {
-		if f == nil || !f.HasDefault {
+		if f == nil {
+			continue
+		}
+		first = avroFieldDefault{}
+		if !f.HasDefault {
 			continue
 		}
 		value, err := avroresolve.Default(*f, maxAvroDefaultBytes)
 		if err != nil {
 			continue
 		}
-		d := avroFieldDefault{types: avroLineage{versions: member.types.versions, self: v}, value: append([]byte{}, value...)}
+		first = avroFieldDefault{types: avroLineage{versions: member.types.versions, self: v}, value: append([]byte{}, value...)}
 		if !c.isProbe {
-			d.constant = c.probe(d, at, depth)
+			first.constant = c.probe(first, at, depth)
 		}
-		if c.isProbe || at.defaultJSON == "" || at.defaultJSON == d.constant.JSON {
-			return d
-		}
-		if latest.value == nil {
-			latest = d
+		if c.isProbe || at.column == nil || (at.defaultJSON != "" && at.defaultJSON == first.constant.JSON) {
+			break
 		}
 	}
-	return latest
+	return first
 }
 
 // withDoubts marks a field whose latest default does not reach all rows that lack it.
@@ -105,6 +106,8 @@ func (c *avroCompiler) withDoubts(f arrow.Field, member avroMember, at place, de
 		f = arrowcast.WithMetadata(f, MetaDefaultUnfit, "true")
 	}
 	hasChanged := slices.ContainsFunc(declaring, func(other *avrotype.Field) bool { return !reflect.DeepEqual(other.Default, latest.Default) })
+	first := slices.IndexFunc(member.fields.versions, func(f *avrotype.Field) bool { return f != nil })
+	hasChanged = hasChanged || !member.fields.versions[first].HasDefault
 	if at.column != nil && ((err != nil && latest.Default != nil) || (hasChanged && at.defaultJSON != constant.JSON)) {
 		f = arrowcast.WithMetadata(f, MetaDefaultDiffers, "true")
 	}
@@ -151,17 +154,21 @@ func markDefaults(messages messageLineage, members []protoMember, n *protoNode) 
 	}
 }
 
-// WithJSONDefault returns a field with a default, which is valid JSON in the form of the field's values. It leaves out one that does
-// not fit.
+// WithJSONDefault returns a field with a default, which is valid JSON in the form of the field's values. One that does not fit gives
+// it [MetaDefaultUnfit].
 func WithJSONDefault(f arrow.Field, value []byte) arrow.Field {
-	if len(value) == 0 {
+	if len(value) == 0 || string(value) == "null" {
 		return f
 	}
-	if len(value) > arrowcast.MaxDefaultBytes {
+	var d arrowcast.Default
+	if len(value) <= arrowcast.MaxDefaultBytes {
+		n := newJSONNode(jsonColumn(f), jsonRules{})
+		d = constantOf(n.column, func(a *allowance) error { return n.read(&jsonInput{text: string(value), allowance: a}) })
+	}
+	if d.JSON == "" {
 		return arrowcast.WithMetadata(f, MetaDefaultUnfit, "true")
 	}
-	n := newJSONNode(jsonColumn(f), jsonRules{})
-	return withDefault(f, constantOf(n.column, func(a *allowance) error { return n.read(&jsonInput{text: string(value), allowance: a}) }))
+	return arrowcast.WithDefault(f, d)
 }
 
 // addDefaults completes the unfinished row of a struct, unless the object has had the keys.

@@ -22,10 +22,14 @@ var computedDefault = regexp.MustCompile(`^"(1970-01-01(T00:00:00[.0]*Z?)?|00:00
 var emptyDefault = regexp.MustCompile(`^(0(\.0*)?|"(|\{\}|AA==|\\\\x00|0(\.0*)?)")$`)
 
 // mayBeComputed reports whether the default of a column of Debezium's may stand for one that gives each row another value. An event
-// does not say so, but a row with that very value shows that the default is a constant.
-func mayBeComputed(written arrow.Field, values arrow.Array) bool {
+// does not say so, but a row with that very value shows that the default is a constant. That does not help with a time or UUID, whose
+// older rows are null in any case.
+func mayBeComputed(written arrow.Field, values arrow.Array, isTime bool) bool {
 	text := arrowcast.DefaultOf(written).JSON
-	if !emptyDefault.MatchString(text) && !computedDefault.MatchString(text) {
+	switch isEmpty := emptyDefault.MatchString(text); {
+	case computedDefault.MatchString(text), isEmpty && isTime:
+		return true
+	case !isEmpty:
 		return false
 	}
 	var value []byte
@@ -47,7 +51,7 @@ func (e *Event) HasUnsureDefault(name string) bool {
 	f := e.written.Schema().Field(at)
 	logical, _ := f.Metadata.GetValue(decode.MetaConnectName)
 	isTime := strings.HasPrefix(logical, "io.debezium.time.") || isTemporal(f.Type) // other databases have a stand-in only for those
-	return (isTime || e.MayBeFromPostgreSQL()) && mayBeComputed(f, e.written.Column(at))
+	return (isTime || e.MayBeFromPostgreSQL()) && mayBeComputed(f, e.written.Column(at), isTime)
 }
 
 // defaultDoubts collects what decoded fields say about defaults that a table cannot follow.
@@ -63,9 +67,16 @@ func (d *defaultDoubts) note(written arrow.Field, to destination) {
 	}
 	isNew := to.field.Name == ""
 	if isNew && !to.isLeftOut && written.Metadata.FindKey(decode.MetaDefaultUnfit) >= 0 {
-		d.unfit = to.path[1:]
+		d.noteUnfit(to)
 	}
 	d.differs = d.differs || (!isNew && written.Metadata.FindKey(decode.MetaDefaultDiffers) >= 0)
+}
+
+// noteUnfit does nothing if d is nil.
+func (d *defaultDoubts) noteUnfit(to destination) {
+	if d != nil {
+		d.unfit = to.path[1:]
+	}
 }
 
 // CheckNewDefaults returns an error if a table would gain a field without its default, so that its older rows would be null.
@@ -74,7 +85,7 @@ func (c *Converter) CheckNewDefaults(changes *Changes) error {
 	if doubts == nil || doubts.unfit == "" || c.spec.IgnoreExtra {
 		return nil
 	}
-	return fmt.Errorf("the new field %q has a default that a table cannot keep, such as one above %d bytes; exclude the field, or add it "+
+	return fmt.Errorf("the new field %q has a default that a table cannot keep, such as one above %d bytes or not of its type; exclude the field, or add it "+
 		"with 'tidemark table alter', which leaves it null in the older rows", doubts.unfit, arrowcast.MaxDefaultBytes)
 }
 
@@ -89,11 +100,17 @@ func (l logicalTypes) withDefault(f, written arrow.Field, to destination) arrow.
 	}
 	data, err := l.values(arrowcast.Repeat(written.Type, value, 1).Data(), written.Metadata, to)
 	if err != nil {
+		l.doubts.noteUnfit(to)
 		return f
 	}
-	d := arrowcast.ConstantFrom(array.MakeFromData(data))
+	converted := array.MakeFromData(data)
+	d := arrowcast.ConstantFrom(converted)
 	marked := arrowcast.WithDefault(f, d)
-	if arrowcast.ConstantOf(marked) == nil || (l.debezium && computedDefault.MatchString(d.JSON)) {
+	switch {
+	case converted.IsNull(0), l.debezium && computedDefault.MatchString(d.JSON):
+		return f
+	case arrowcast.ConstantOf(marked) == nil:
+		l.doubts.noteUnfit(to)
 		return f
 	}
 	return marked
