@@ -43,7 +43,8 @@ func (n *jobStage) newTableJobs() {
 		TopicConfig: n.catalog.Resolve, DialKafka: n.mirrors.local.Dial, SaveCatalog: n.streams.SaveCatalog, MirrorLag: n.mirrors.host.TopicLag,
 		Originals: n.security.Originals(),
 	})
-	n.topics.BeforeDeletion.Add(n.ingestions.NoteTopicEnds)
+	n.topics.BeforeDeletion.Add(n.ingestions.SealTopics)
+	n.undo("the lifting of seals", n.reconciler.Add("the seals of topics", n.ingestions.LiftSeals()).Stop)
 	n.undo("the searches of _rest", n.ingestions.Reads.Close)
 	n.captures = capture.New(capture.Options{Env: env, Rebuilds: n.rebuilds, Keys: n.sealingKeys(), SortDir: sortDir})
 	n.sqlWorkers = n.newSQLWorkers()

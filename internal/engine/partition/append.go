@@ -128,10 +128,14 @@ func (a *Append) Wait(ctx context.Context) error {
 // tidemark.flush=every until the previous append has been synced. Errors: *batch.ValidationError for what a client must
 // not send; [ErrOutOfOrderSequence], [ErrInvalidProducerEpoch] and [ErrInvalidTxnState] for what its producer state
 // forbids; [ErrStorage], [ErrLowDisk], [ErrNotLeader], [ErrClosed], [ErrDeleted]. If it fails nothing was appended,
-// except that after an [ErrStorage] that is not [ErrLowDisk] the batch may be in the log after the next start.
+// except that after an [ErrStorage] that is not [ErrLowDisk] the batch may be in the log after the next start. So may
+// one during whose append the topic was sealed.
 func (l *Log) Append(ctx context.Context, records []byte, o AppendOptions) (*Append, error) {
 	if err := l.refusal(); err != nil {
 		return nil, err
+	}
+	if l.isSealed() {
+		return nil, errSealed
 	}
 	if !o.UseReserve {
 		if err := l.checkRoom(len(records), false); err != nil {
@@ -167,8 +171,16 @@ func (l *Log) Append(ctx context.Context, records []byte, o AppendOptions) (*App
 		Topic: l.topic, Partition: l.index,
 		Records: checked.Batch.Count(), Bytes: len(checked.Batch), Duplicate: a.Duplicate,
 	})
+	// Whoever seals the topic reads the log's end afterwards. Either that end covers this batch, or the seal shows here.
+	if l.isSealed() {
+		return nil, errSealed
+	}
 	return a, nil
 }
+
+var errSealed = fmt.Errorf("%w: the topic is being deleted", ErrNotLeader)
+
+func (l *Log) isSealed() bool { return l.sealed != nil && l.sealed() }
 
 func (l *diskLog) Append(ctx context.Context, b batch.Batch, o AppendOptions) (*Append, error) {
 	held, err := o.Wakeups.admit(ctx, l, int64(len(b)))

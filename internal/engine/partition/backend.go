@@ -86,7 +86,7 @@ func (a *Append) Expedite() {
 }
 
 // New returns a log over a backend, which it closes when it is closed. Of the options it uses Topic, Index, TopicID,
-// Config, LeaderEpoch, Now, Events, Room, Mirror, Holds and Admit. The caller arranges that [Log.Wake] is called when the backend's offsets move.
+// Config, LeaderEpoch, Now, Events, Room, Mirror, Sealed, Holds and Admit. The caller arranges that [Log.Wake] is called when the backend's offsets move.
 func New(o Options, b Backend) *Log {
 	if o.Now == nil {
 		o.Now = time.Now

@@ -66,6 +66,9 @@ type Options struct {
 	// Move returns the newest state of the topic's move to object storage. It must be quick and must not call the log. May be nil.
 	Move func() MoveState
 
+	// Sealed reports whether the topic is about to be deleted, so that no append may be acknowledged. It must be quick. May be nil.
+	Sealed func() bool
+
 	// Holds is asked before retention by age or compaction deletes records. May be nil.
 	Holds Holds
 
@@ -108,6 +111,7 @@ type Log struct {
 	move       func() MoveState // may be nil
 	holds      Holds            // may be nil
 	admitTopic Admit            // likewise
+	sealed     func() bool      // likewise
 	watchers   watchers
 
 	settings atomic.Pointer[settings]
@@ -172,6 +176,7 @@ func newFront(o Options, s *settings) *Log {
 		move:       o.Move,
 		holds:      o.Holds,
 		admitTopic: o.Admit,
+		sealed:     o.Sealed,
 	}
 	if l.mirror == nil {
 		l.mirror = func() Mirror { return Mirror{} }

@@ -10,3 +10,14 @@ func TestTooFewReplicasAreNotCalledAFaultOfTheDisk(t *testing.T) {
 	require.Equal(t, "not enough replicas", refusalReason(ErrNotEnoughReplicas))
 	require.Equal(t, "storage", refusalReason(ErrStorage))
 }
+
+func TestAnAppendThatASealOvertakesIsNotAcknowledged(t *testing.T) {
+	l := newDisk(t).open(0)
+	defer func() { _ = l.Close() }()
+	l.sealed = func() bool { return l.Offsets().LogEnd > 0 }
+	for range 2 {
+		_, err := l.Append(t.Context(), one("late"), AppendOptions{ProduceVersion: -1})
+		require.ErrorIs(t, err, ErrNotLeader)
+		require.EqualValues(t, 1, l.Offsets().LogEnd, "a retry appends nothing")
+	}
+}

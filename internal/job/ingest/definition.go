@@ -75,8 +75,8 @@ type definition struct {
 	FormerCreatedMs int64 `json:"former_created_ms,omitempty"`
 	// FormerSettings is replaced, never changed in place.
 	FormerSettings *formerSettings `json:"former_settings,omitempty"`
-	// TopicEnds has the end of each partition just before the latest attempt to delete the topic. It needs [meta.LevelRelease0120].
-	TopicEnds []int64 `json:"topic_ends,omitempty"`
+	// SettingsSinceMs is when FormerSettings began to be kept, in ms since 1970, or 0 before [meta.LevelRelease0120].
+	SettingsSinceMs int64 `json:"settings_since_ms,omitempty"`
 	// Pattern is set along with Topics, and Parent in the definitions that such a one has made.
 	Pattern *patternState `json:"pattern,omitempty"`
 	Parent  *parent       `json:"parent,omitempty"`

@@ -90,6 +90,7 @@ var errChanged = tablejob.Conflict("the ingestion was changed at the same time; 
 func (ds *definitions) store(ctx context.Context, d *definition) error {
 	d.Flexible = !d.Strict
 	d.ChoseUnmatched = true
+	ds.beginKeepingSettings(d)
 	if d.Parent != nil && d.Parent.version != 0 {
 		return ds.storeNewMember(ctx, d)
 	}

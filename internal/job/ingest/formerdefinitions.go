@@ -112,6 +112,7 @@ func (st *starter) inherit(d, previous *definition, start []position) {
 	}
 	d.FormerSources = lastOf(previous.ownSources(), maxFormerSources)
 	d.FormerSettings = previous.FormerSettings
+	d.SettingsSinceMs = previous.SettingsSinceMs
 	st.definitions.rememberSettings(d, previous.IngestionSpec) // otherwise a replay still finds the records that no longer give a key
 	if since := previous.firstCreatedMs(); since < d.CreatedMs {
 		d.FormerCreatedMs = since

@@ -58,6 +58,13 @@ func (k keySettings) spec(d *definition) protocol.IngestionSpec {
 	}
 }
 
+// beginKeepingSettings marks a definition that is about to be stored, once no node would change it without keeping its settings.
+func (ds *definitions) beginKeepingSettings(d *definition) {
+	if d.SettingsSinceMs == 0 && ds.o.Meta.View().Level() >= meta.LevelRelease0120 {
+		d.SettingsSinceMs = ds.o.Now().UnixMilli()
+	}
+}
+
 // rememberSettings notes that the definition's table may have rows that were stored under some settings. It reports whether a
 // replay will know them.
 func (ds *definitions) rememberSettings(d *definition, former protocol.IngestionSpec) bool {

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/jobrecord"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/meta/topicseal"
 	"github.com/tidemark-io/tidemark/internal/service/registry/registrytest"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -73,15 +74,19 @@ func TestForgettingSettingsIsNoted(t *testing.T) {
 	}
 }
 
-func TestADeletionWhoseClientHasGoneStillReplacesTheEndsUnlessDuringAnUpgrade(t *testing.T) {
-	for level, want := range map[meta.Level][]int64{meta.LevelRelease0110: {5}, meta.NewestLevel: nil} {
-		s, _, _ := newKeyedIngestion(t, level)
-		d := storedDefinition(t, s)
-		d.TopicEnds = []int64{5}
-		require.NoError(t, s.definitions.store(t.Context(), d))
+func TestADeletionWhoseClientHasGoneStillSealsTheTopicUnlessDuringAnUpgrade(t *testing.T) {
+	for level, want := range map[meta.Level]bool{meta.LevelRelease0110: false, meta.NewestLevel: true} {
+		s, d, _ := newKeyedIngestion(t, level)
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
-		s.NoteTopicEnds(gone, []meta.TopicID{d.TopicID})
-		require.Equal(t, want, storedDefinition(t, s).TopicEnds)
+		s.SealTopics(gone, []meta.TopicID{d.TopicID})
+		require.Equal(t, want, topicseal.Has(s.o.Meta.View(), d.TopicID))
+	}
+}
+
+func TestADefinitionFromBeforeAnUpgradeSaysSinceWhenItKnowsItsSettings(t *testing.T) {
+	for level, want := range map[meta.Level]bool{meta.LevelRelease0110: false, meta.NewestLevel: true} {
+		s, _, _ := newKeyedIngestion(t, level)
+		require.Equal(t, want, storedDefinition(t, s).SettingsSinceMs > 0)
 	}
 }

@@ -75,7 +75,7 @@ func New(options Options) *Service {
 		hooks := o.Tables.Hooks
 		hooks.Feeders.Add(s.Reads.Feeds)
 		hooks.BeforeColumnRemoval.Add(s.Waits.AwaitSavedProgress)
-		hooks.BeforeDrop.Add(s.noteChangelogEnds)
+		hooks.BeforeDrop.Add(s.sealChangelog)
 		hooks.EraseErrors.Add(s.Purges.EraseLastErrors)
 		hooks.Copies.Add(s.Purges.Copies)
 	}

@@ -1,10 +1,15 @@
 package integration
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/topicseal"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -61,5 +66,55 @@ func TestIngest_AnIngestionOfAChangelogEndsWithItsTable(t *testing.T) {
 		require.NoError(t, r.tables.DropTable(r.ctx, "source"))
 		r.stopped(protocol.IngestionEnded, "")
 		r.must(r.tables.Count(r.ctx, "rows", ""))
+	})
+}
+
+// A second view of the metadata stands for a node that seals the topic, and dies before it can delete it.
+func TestIngest_ASealedTopicAcknowledgesNothingUntilItsDeletionHasFailed(t *testing.T) {
+	for name, source := range map[string]expiringSource{
+		"disk": expiringTopics(), "object": expiringTopics("tidemark.storage=object"), "changelog": expiringChangelogs,
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				name := source.create(r, "source")
+				source.append(r, "source", 1, "")
+				log, err := meta.Open(r.ctx, r.Meta.Join(), meta.Options{Node: 2})
+				require.NoError(t, err)
+				defer func() { _ = log.Close() }()
+				topic, _ := log.View().Topic(name)
+				require.NoError(t, topicseal.Seal(r.ctx, log, topic.ID, func(context.Context) ([]int64, error) { return []int64{1}, nil }))
+				time.Sleep(55 * time.Second)
+				source.append(r, "source", 2, "")
+				require.NoError(t, log.CatchUp(r.ctx))
+				require.False(t, topicseal.Has(log.View(), topic.ID), "the write has waited until the seal was lifted")
+			})
+		})
+	}
+}
+
+func TestIngest_AnIngestionEndsOnlyWithEveryAcknowledgedRecord(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.create(protocol.IngestionSpec{})
+		r.produce(0, `{"n":1}`)
+		r.caughtUp()
+		r.must(r.tables.PauseIngestion(r.ctx, "i"))
+		log, err := meta.Open(r.ctx, r.Meta.Join(), meta.Options{Node: 2})
+		require.NoError(t, err)
+		defer func() { _ = log.Close() }()
+		topic, _ := log.View().Topic("t")
+		require.NoError(t, topicseal.Seal(r.ctx, log, topic.ID, func(context.Context) ([]int64, error) { return []int64{1}, nil }))
+		time.Sleep(time.Second)
+		answer := make(chan error, 1)
+		r.kafka.Produce(r.ctx, &kgo.Record{Topic: "t", Value: []byte(`{"n":2}`)}, func(_ *kgo.Record, err error) { answer <- err })
+		time.Sleep(time.Second)
+		r.must(r.admin.DeleteTopic(r.ctx, "t"))
+		require.Error(t, <-answer)
+		r.resume(protocol.ResumeIngestion{})
+		r.stopped(protocol.IngestionEnded, "")
+
+		require.NoError(t, r.tables.DeleteIngestion(r.ctx, "i"))
+		require.Eventually(t, func() bool { return log.CatchUp(r.ctx) == nil && !topicseal.Has(log.View(), topic.ID) }, patience, time.Second)
 	})
 }

@@ -154,6 +154,14 @@ func (c *changelog) isForeign(source uint64) bool {
 	return !slices.Contains(c.job.OwnSources, source) && !c.isCopy(source)
 }
 
+// changeAt returns the kind of a row's change.
+func changeAt(b tableservice.Batch, row int) byte {
+	if b.Info.Changes == nil {
+		return arrowbatch.Insert
+	}
+	return b.Info.Changes[row]
+}
+
 // show passes a batch on to the history. One that came during the sweep is newer than every candidate, whatever its leader's clock says.
 func (c *changelog) show(rows arrow.RecordBatch, b tableservice.Batch, duringSweep bool) {
 	isReplayed := b.Info.Source == c.job.State.Run
@@ -172,10 +180,7 @@ func (c *changelog) show(rows arrow.RecordBatch, b tableservice.Batch, duringSwe
 	keys := rowcodec.NewKeys(rows, c.table.Options.PrimaryKey)
 	var key []byte
 	for row := range int(rows.NumRows()) {
-		kind := arrowbatch.Insert
-		if b.Info.Changes != nil {
-			kind = b.Info.Changes[row]
-		}
+		kind := changeAt(b, row)
 		if kind == arrowbatch.UpdateBefore { // the new row follows
 			continue
 		}

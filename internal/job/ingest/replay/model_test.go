@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -28,6 +29,9 @@ func TestReplaysUnderCrashesAndOtherWritersAgreeWithAModel(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			withRig(t, tables[seed%uint64(len(tables))], func(r *rig) {
 				r.isUntallied = seed%3 == 0
+				if seed%5 < 2 { // which must keep no more records in the errors table
+					r.unrecordedUntilMs = math.MaxInt64
+				}
 				m := &model{rig: r, random: random}
 				r.sweepRows = []int64{4, 1000}[random.IntN(2)]
 				for range 3 {

@@ -22,12 +22,20 @@ func (c *changelog) isCopy(source uint64) bool {
 	return source != 0 && slices.ContainsFunc(c.table.Lifecycle.Predecessors, func(p protocol.Predecessor) bool { return p.Source == source })
 }
 
+// copiedTables returns the predecessors whose changes may be newer than a candidate, the oldest first.
+func (c *changelog) copiedTables() []protocol.Predecessor {
+	all := c.table.Lifecycle.Predecessors
+	for i, p := range slices.Backward(all) {
+		if p.Source == 0 || p.SwappedMs < c.sinceMs() { // its successor was filled from the topic, or it ended before any candidate
+			return all[i+1:]
+		}
+	}
+	return all
+}
+
 // readPredecessors notes until when others may have written to the tables that this one was copied from.
 func (c *changelog) readPredecessors(ctx context.Context) error {
-	for _, p := range slices.Backward(c.table.Lifecycle.Predecessors) {
-		if p.Source == 0 || p.SwappedMs < c.sinceMs() { // its successor was filled from the topic, or it ended before any candidate
-			return nil
-		}
+	for _, p := range slices.Backward(c.copiedTables()) {
 		err := c.readPredecessor(ctx, p)
 		if tableservice.KindOf(err) == tableservice.NotFound {
 			c.sawGap(p.SwappedMs)

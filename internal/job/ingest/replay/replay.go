@@ -84,6 +84,8 @@ type Job struct {
 	SinceMs int64
 	// ForgottenUntilMs is 0, or a time until which the ingestion had settings that [Ingestion.KeyConverters] lacks.
 	ForgottenUntilMs int64
+	// UnrecordedUntilMs is 0, or a time before which the settings may have changed without a record of that.
+	UnrecordedUntilMs int64
 	// Truncation is the place of the latest one, or nil.
 	Truncation *Position
 	NowMs      func() int64

@@ -170,6 +170,24 @@ func TestARecordThatWasStoredUnderOtherSettingsIsNotReplaced(t *testing.T) {
 	}
 }
 
+// Release 0.11.0 has stored a batch with the key in "old". The settings that take it from "new" are the only known ones.
+func TestARecordThatWasStoredUnderUnrecordedSettingsIsNotReplaced(t *testing.T) {
+	withRig(t, keyed, func(r *rig) {
+		first := r.produce(0, event{key: 9, value: `{"old":9,"new":9}`, isHeld: true})
+		second := r.produce(0, event{key: 7, value: `{"old":7,"new":7}`, isHeld: true})
+		replaced := r.produce(0, event{key: 7, value: `{"new":7}`, width: 1})
+		other := r.produce(0, event{key: 9, value: `{"new":9}`, width: 1})
+		later := r.produce(0, event{key: 7, value: `{"old":7,"new":8}`, isHeld: true})
+		require.NoError(r.t, r.append(r.ctx, ingestionSource, []*event{first, second, later}, nil))
+		r.unrecordedUntilMs = r.node.Now().UnixMilli() + 1
+		r.width = 1
+		r.keyPaths = []string{"new"}
+		r.replay()
+		require.Equal(r.t, map[int64]int64{7: later.id, 9: other.id}, r.rows())
+		require.Equal(r.t, reason.OrderUnknown, r.kept(r.state.Run)[replaced].Code)
+	})
+}
+
 func TestARecordFromBeforeForgottenSettingsStays(t *testing.T) {
 	withRig(t, keyed, func(r *rig) {
 		before := r.produce(0, event{key: 1, width: 1})

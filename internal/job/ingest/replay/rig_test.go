@@ -51,6 +51,8 @@ type event struct {
 	// value, unless empty, is that of a record without a key, in place of the usual one.
 	value  string
 	record *convert.Record
+	// isHeld leaves it to the test to store a record that fits.
+	isHeld bool
 }
 
 // rig is an [Ingestion] with a topic in memory. Its table "t" and its errors table are on a real node, in virtual time.
@@ -78,31 +80,35 @@ type rig struct {
 	// keyPaths has the path of the key under the present settings, and then under the former ones. Without any it is k.
 	keyPaths         []string
 	forgottenUntilMs int64
+	// unrecordedUntilMs is when the ingestion began to keep its former settings.
+	unrecordedUntilMs int64
 	// between is called before and after the steps of a replay.
 	between func()
 }
 
 func withRig(t *testing.T, options protocol.Options, test func(*rig)) {
-	synctest.Test(t, func(t *testing.T) {
-		n := hosttest.Start(t, meta.NewestLevel)
-		tables := tableservice.New(tableservice.Options{
-			NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
-			Address: func(int32) string { return "" }, Statistics: logstats.Options{MemoryBytes: 1 << 20, Log: slog.New(slog.DiscardHandler)},
-		})
-		t.Cleanup(tables.Close)
-		r := &rig{t: t, ctx: t.Context(), node: n, byPosition: map[Position]*event{}, between: func() {}}
-		name := func() string {
-			r.between()
-			return "t_errors"
-		}
-		r.errors = ErrorsTable{Meta: n.Meta, Catalog: n.Catalog, Tables: tables, Name: name, Topic: "topic", Ingestion: "i"}
-		_, err := n.Catalog.Create(r.ctx, "t", rowSchema, options)
-		require.NoError(t, err)
-		r.table, err = n.Catalog.Table("t")
-		require.NoError(t, err)
-		r.state = &State{Run: r.newSource()}
-		test(r)
+	synctest.Test(t, func(t *testing.T) { test(newRig(t, options)) })
+}
+
+func newRig(t *testing.T, options protocol.Options) *rig {
+	n := hosttest.Start(t, meta.NewestLevel)
+	tables := tableservice.New(tableservice.Options{
+		NodeID: hosttest.NodeID, Meta: n.Meta, Catalog: n.Catalog, Tablets: n.Host, LookupBytes: 1 << 26, Now: n.Now,
+		Address: func(int32) string { return "" }, Statistics: logstats.Options{MemoryBytes: 1 << 20, Log: slog.New(slog.DiscardHandler)},
 	})
+	t.Cleanup(tables.Close)
+	r := &rig{t: t, ctx: t.Context(), node: n, byPosition: map[Position]*event{}, between: func() {}}
+	name := func() string {
+		r.between()
+		return "t_errors"
+	}
+	r.errors = ErrorsTable{Meta: n.Meta, Catalog: n.Catalog, Tables: tables, Name: name, Topic: "topic", Ingestion: "i"}
+	_, err := n.Catalog.Create(r.ctx, "t", rowSchema, options)
+	require.NoError(t, err)
+	r.table, err = n.Catalog.Table("t")
+	require.NoError(t, err)
+	r.state = &State{Run: r.newSource()}
+	return r
 }
 
 func (r *rig) newSource() uint64 {
@@ -138,7 +144,7 @@ func (r *rig) produce(partition int32, e event) *event {
 	r.progress = r.ends
 	if e.width > r.width {
 		require.NoError(r.t, r.Reject(r.ctx, []convert.Record{record}, []convert.Failure{{Err: errTooWide}}))
-	} else if !e.deletes || r.table.Keyed() {
+	} else if !e.isHeld && (!e.deletes || r.table.Keyed()) {
 		require.NoError(r.t, r.append(r.ctx, ingestionSource, []*event{added}, nil))
 	}
 	return added
@@ -190,17 +196,22 @@ func (r *rig) append(ctx context.Context, source uint64, events []*event, unchan
 	return nil
 }
 
-// begin starts a replay, and attempt does its next step.
+// begin starts a replay.
 func (r *rig) begin() {
 	r.state = Begin(nil, r.state.Run, r.newSource())
 	r.state.Tallied = !r.isUntallied
 }
 
-func (r *rig) attempt(ctx context.Context) error {
-	job := Job{
+func (r *rig) job() Job {
+	return Job{
 		Ingestion: r, Errors: r.errors, State: *r.state, OwnSources: r.sources, sweepRows: r.sweepRows, ForgottenUntilMs: r.forgottenUntilMs,
-		NowMs: func() int64 { return r.node.Now().UnixMilli() },
+		UnrecordedUntilMs: r.unrecordedUntilMs, NowMs: func() int64 { return r.node.Now().UnixMilli() },
 	}
+}
+
+// attempt does the next step of a replay.
+func (r *rig) attempt(ctx context.Context) error {
+	job := r.job()
 	state, err := job.Step(ctx)
 	if err == nil {
 		r.state = &state

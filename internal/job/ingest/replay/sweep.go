@@ -67,9 +67,20 @@ func (s *sweep) readTopic(ctx context.Context, keys keyReader) error {
 			return err
 		}
 	}
-	return j.Ingestion.ReadTopic(ctx, h.oldestMs, h.firstOffsets(), func(records []convert.Record) error {
-		return keys.eachStored(ctx, records, h.sawRecord)
+	batches, err := s.changelog.lastBatches(ctx)
+	if err != nil {
+		return err
+	}
+	err = j.Ingestion.ReadTopic(ctx, h.oldestMs, batches.firstOffsets(h.firstOffsets()), func(records []convert.Record) error {
+		return keys.eachStored(ctx, records, func(record *convert.Record, stored storedKeys) {
+			h.sawRecord(record, stored)
+			if !h.unstored.has(positionOf(record)) {
+				batches.sawRecord(record, stored)
+			}
+		})
 	})
+	batches.noteDoubts(h)
+	return err
 }
 
 // replay stores rows of one partition in the table or in the new run, counts them, and deletes them from the old run.

@@ -33,6 +33,10 @@ func (s *Buckets) ListOffsets(ctx context.Context, body flightrpc.ListOffsets) (
 	if err != nil {
 		return result, err
 	}
+	if body.Spec.Kind == sealedEndKind && body.Spec.Timestamp == nil {
+		result.Offset, err = s.sealedEnd(ctx, body.Bucket)
+		return result, err
+	}
 	log, err := s.openSource(ctx, body.Bucket)
 	switch spec := body.Spec; {
 	case err != nil:

@@ -103,7 +103,7 @@ func errSealed(t *tablecatalog.Table) error {
 	if t.Lifecycle.Phase == tablecatalog.Retired {
 		return errReplaced(t)
 	}
-	err := Errorf(Unavailable, "writes to table %q wait until its rebuild has swapped it", t.Name)
+	err := Errorf(Unavailable, "writes to table %q wait until its rebuild has swapped it, or until it is dropped", t.Name)
 	return flightrpc.WithReasons(err, flightrpc.Reason{Code: flightrpc.ReasonSealed})
 }
 

@@ -58,6 +58,12 @@ type Transactional interface {
 	HeldEnd() int64
 }
 
+// Appendable is a [Source] that can acknowledge records before they are readable.
+type Appendable interface {
+	// LogEnd returns the offset after the last record that was appended.
+	LogEnd() int64
+}
+
 // ReadRequest asks for at most MaxRows rows and about MaxBytes of the offsets in [From, To).
 type ReadRequest struct {
 	From, To, MaxRows int64

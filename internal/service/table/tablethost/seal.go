@@ -5,12 +5,23 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/changelogmap"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/meta/topicseal"
 )
 
+// sealed is true during a rebuild's swap, and for a table whose changelog topic is sealed for its drop.
 func (op *opener) sealed(id meta.TableID) bool {
 	t, err := op.o.Catalog.ByID(id)
-	return err == nil && t.Lifecycle.Phase.IsSealed()
+	switch {
+	case err != nil:
+		return false
+	case t.Lifecycle.Phase.IsSealed() || !t.Keyed():
+		return t.Lifecycle.Phase.IsSealed()
+	}
+	view := op.o.Meta.View()
+	changelog, exists := changelogmap.Find(view, t.Name, id)
+	return exists && topicseal.Has(view, changelog.Topic())
 }
 
 // Final describes a bucket that this node leads, once all its batches are durable. Unless it is sealed, more may follow. With keyed,

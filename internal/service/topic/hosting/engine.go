@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/rewindstate"
+	"github.com/tidemark-io/tidemark/internal/meta/topicseal"
 	"github.com/tidemark-io/tidemark/internal/service/datadir"
 	"github.com/tidemark-io/tidemark/internal/service/observe"
 	"github.com/tidemark-io/tidemark/kafkalog"
@@ -309,7 +310,7 @@ func (s *Set) logOptions(p logPlan) partition.Options {
 		mirror = s.config.Mirror(p.topic, p.id, p.index)
 	}
 	return s.withTier(p, partition.Options{
-		Mirror: mirror, Move: s.watchMove(p.id), Holds: s.config.Holds, Admit: s.config.Admit,
+		Mirror: mirror, Move: s.watchMove(p.id), Holds: s.config.Holds, Admit: s.config.Admit, Sealed: topicseal.Watch(s.meta, p.id),
 		Env: s.logEnv, Flusher: s.flusher, Maintainer: s.maintainer, Now: s.env.Now,
 		Dir: p.dir, Topic: p.topic, Index: p.index, TopicID: p.id, Config: p.config, LeaderEpoch: p.epoch,
 		Clean: p.clean, Summary: p.summary, RecoveryPoint: p.recovered, HighWatermark: p.watermark, LogStart: p.start,

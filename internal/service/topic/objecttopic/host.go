@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/topicconfig"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/meta/topicseal"
 	"github.com/tidemark-io/tidemark/internal/service"
 	"github.com/tidemark-io/tidemark/internal/service/backend"
 	"github.com/tidemark-io/tidemark/internal/service/reconcile"
@@ -176,7 +177,7 @@ func bucketOf(view *meta.State, t *backend.Topic, index int32) meta.BucketID {
 func (h *Host) attachLocked(view *meta.State, t *backend.Topic, index int32, forClient bool) (*partition.Log, error) {
 	o := partition.Options{
 		Topic: t.Name, Index: index, TopicID: t.ID, Config: t.Config, LeaderEpoch: t.Partitions[index].LeaderEpoch,
-		Now: h.o.Env.Now, Events: h.o.Events, Holds: h.o.Holds, Admit: h.o.Admit,
+		Now: h.o.Env.Now, Events: h.o.Events, Holds: h.o.Holds, Admit: h.o.Admit, Sealed: topicseal.Watch(h.o.Meta, t.ID),
 	}
 	if h.o.CheckSpace != nil && !topicview.InternalTopic(t.Name) {
 		o.Room = func(bytes int) error { return h.o.CheckSpace(int64(bytes), 0) }

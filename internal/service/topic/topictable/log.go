@@ -68,6 +68,9 @@ func (l topicLog) State() protocol.BucketState {
 	return protocol.BucketState{LogStart: o.LogStart, HighWatermark: end, LeaderEpoch: o.LeaderEpoch, Bytes: l.log.Size()}
 }
 
+// LogEnd implements [tableservice.Appendable].
+func (l topicLog) LogEnd() int64 { return l.log.Offsets().LogEnd }
+
 // HeldEnd implements [tableservice.Transactional].
 func (l topicLog) HeldEnd() int64 {
 	o := l.log.Offsets()
