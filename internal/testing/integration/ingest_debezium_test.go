@@ -238,13 +238,13 @@ func TestIngest_MergedPartitionsReportGapsAndWaitForEachOther(t *testing.T) {
 		r := newIngestRig(t, 2, enforceACLs)
 		r.must(r.tables.CreateTable(r.ctx, "rows", columns(t, "id int64").Schema, protocol.Options{PrimaryKey: []string{"id"}}))
 		acl := r.deny("default.rows", kadm.OpAlter)
-		r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium})
 		c := r.connector()
 		c.event("c", `"id":1`, `"n":1`)
 		c.event("c", `"id":2`, `"n":1`)
 		c.partition = 1
 		c.event("d", `"id":2`, ``)
-		c.send()
+		c.send() // first, since the delete may become visible before the rows
+		r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium})
 		r.stopped(protocol.IngestionFailing, "changing the columns")
 		require.Empty(t, r.read("rows"))
 
