@@ -12,8 +12,9 @@ func TestTooFewReplicasAreNotCalledAFaultOfTheDisk(t *testing.T) {
 }
 
 func TestAnAppendThatASealOvertakesIsNotAcknowledged(t *testing.T) {
-	l := newDisk(t).open(0)
-	defer func() { _ = l.Close() }()
+	d := newDisk(t)
+	l := d.open(0)
+	defer func() { require.NoError(t, d.stop()) }()
 	l.sealed = func() bool { return l.Offsets().LogEnd > 0 }
 	for range 2 {
 		_, err := l.Append(t.Context(), one("late"), AppendOptions{ProduceVersion: -1})
