@@ -286,6 +286,9 @@ class Engine:
 
     def _internal_tables(self, statements: list[Statement], views: PlainViews) -> set[str]:
         """Returns the tables that the server has made for itself, if statements or their views read them. They are in no listing."""
+        words = {word for each in statements for word in each.words}
+        if not views and not any(map(_INTERNAL_TABLE.search, words)):  # which spares a long INSERT its syntax tree
+            return set()
         named = {name.lower() for each in statements for _, name in each.names()}
         for view in views.values():
             if view.name.partition(".")[2].lower() in named:

@@ -116,7 +116,7 @@ def _read(engine: Engine, table: Description, constants: _Constants, parameters:
             error.sqlstate = answer["sqlstate"]
             raise error
         rows = pa.ipc.open_stream(base64.b64decode(answer["values"])).read_all()
-        for name, literals in literals_of(rows):
+        for name, literals in literals_of(rows, engine.reads_postgres):
             found |= {(name, text): literal for text, literal in zip(part[name], literals, strict=False) if literal}
     return found
 

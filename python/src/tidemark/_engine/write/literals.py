@@ -12,7 +12,7 @@ from tidemark._engine.types import cut_nanoseconds, readable_schema, select_list
 _FLOAT = re.compile(r'(?<!")\bFLOAT\b(?!")')  # which has 64 bits for a client of PostgreSQL
 
 
-def literals_of(rows: pa.Table) -> Iterator[tuple[str, list[str | None]]]:
+def literals_of(rows: pa.Table, is_postgres: bool = True) -> Iterator[tuple[str, list[str | None]]]:
     """Yields the columns whose values DuckDB can hold. The others stay text, which the server converts when it stores them."""
     names = [each.name for each in rows.schema if select_list(pa.schema([each])) is None and not cut_nanoseconds(rows[each.name].combine_chunks())]
     if not names:
@@ -23,5 +23,10 @@ def literals_of(rows: pa.Table) -> Iterator[tuple[str, list[str | None]]]:
         texts = relation.project("COLUMNS(*)::VARCHAR").fetchall()
         kinds = [_FLOAT.sub("REAL", str(kind)) for kind in relation.types]
     for name, kind, column in zip(names, kinds, zip(*texts, strict=True), strict=True):
-        # A cast would be given PostgreSQL's meaning.
-        yield name, [None if text is None else f"cast_to_type({quote_text(text)}::VARCHAR, NULL::{kind})" for text in column]
+        yield name, [None if text is None else _typed(quote_text(text), kind, is_postgres) for text in column]
+
+
+def _typed(quoted: str, kind: str, is_postgres: bool) -> str:
+    if is_postgres:  # where a cast would be given PostgreSQL's meaning
+        return f"cast_to_type({quoted}::VARCHAR, NULL::{kind})"
+    return f"{quoted}::{kind}"  # which a long statement parses in a third of the time
