@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/security/auth"
+	"github.com/tidemark-io/tidemark/internal/service/sqlpool"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -99,7 +100,7 @@ func (s situation) mayNeedFewerRows(next step, err error) bool {
 	if isExhausted && !next.isFull(s.def) {
 		return true
 	}
-	isTooSlow := err != nil && strings.Contains(tableservice.Message(err), "sql-timeout")
+	isTooSlow := errors.Is(err, sqlpool.ErrTimeout)
 	return s.canBeFilledInSlices() && (isExhausted || isTooSlow)
 }
 
@@ -129,7 +130,7 @@ func withRemedy(err error, name string, s situation) error {
 		remedy = "Give its creator that right, or take the view over with " + alter
 	case kind == tableservice.Invalid && !strings.Contains(text, "tidemark "):
 		remedy = "The view goes on once the rows on which its query fails are corrected or deleted. Or give it a query that takes them, as with TRY(...), by " + alter
-	case strings.Contains(text, "sql-timeout"):
+	case errors.Is(err, sqlpool.ErrTimeout):
 		remedy = "Raise that setting, or give the view a cheaper query with " + alter
 	case kind == tableservice.Exhausted && strings.Contains(text, "memory"):
 		remedy = "Give the SQL workers more memory, or give the view a smaller result with " + alter

@@ -20,6 +20,9 @@ var ErrReadOnly = tableservice.Errorf(tableservice.Precondition, flightrpc.ReadO
 // ErrOff says that workers are off on this node, and that no other node can run the statement.
 var ErrOff = errors.New("SQL workers are off")
 
+// ErrTimeout is in the error of a statement that has run for longer than the server allows.
+var ErrTimeout = tableservice.Errorf(tableservice.TimedOut, "the server's sql-timeout")
+
 // StartError says that the interpreter cannot run a worker, and what to install.
 type StartError struct {
 	// Python is the interpreter that was tried.
@@ -39,7 +42,7 @@ func (e *StartError) Error() string {
 }
 
 func timeoutError(limit time.Duration) error {
-	return tableservice.Errorf(tableservice.TimedOut, "the statement did not finish in %s, the server's sql-timeout", units.FormatDuration(limit))
+	return fmt.Errorf("the statement did not finish in %s, %w", units.FormatDuration(limit), ErrTimeout)
 }
 
 // failure is a worker's report of an error. Kind is the name of an exception of the Python package, or MemoryError.

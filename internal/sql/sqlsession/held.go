@@ -11,7 +11,7 @@ import (
 
 // heldWrite is the write of a transaction, until its commit. Either rows or definition is set.
 type heldWrite struct {
-	// call lasts as long as the rows, and is that of their commit.
+	// call is the context in which the rows are committed. It lasts as long as they do.
 	call *call
 	rows *sqlwrite.Transaction
 	// definition has not run yet, and will with these settings.

@@ -58,7 +58,7 @@ func (names temporaryNames) kindOf(st *sqlstatement.Statement) writeKind {
 
 // writeSet is what a transaction has written, as far as the texts of its statements tell. The zero value is empty.
 type writeSet struct {
-	// kind and target are those of the first write that waits for the commit.
+	// kind and target describe the first write that waits for the commit.
 	kind       writeKind
 	target     tableName
 	hasCreated bool

@@ -13,7 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/kafkaext/tagcall"
 )
 
-// Listeners are those of one node. One that is off is nil.
+// Listeners describes the listeners of one node. A listener that is off is nil.
 type Listeners struct {
 	// Kafka is the HOST:PORT of the node's end of the connection that asks.
 	Kafka string `json:"kafka"`

@@ -110,7 +110,7 @@ type Column struct {
 	Type pgvalue.Type `json:"type,omitzero"`
 	// TypeName names its type, or that of its elements, without domains and as package texttype takes it. Releases before 0.8.0 lack it.
 	TypeName string `json:"type_name,omitempty"`
-	// Labels are those of that type in their order, if it is an enum. Releases before 0.12.0 lack them.
+	// Labels lists the type's labels in their order, if it is an enum. Releases before 0.12.0 lack them.
 	Labels []string `json:"labels,omitempty"`
 	// Collation is zero if its values sort by their bytes, or have no collation. Releases before 0.8.0 lack it.
 	Collation texttype.Collation `json:"collation,omitzero"`

@@ -18,7 +18,7 @@ type Record struct {
 	Outcome     Outcome  `json:"transaction,omitempty"`
 }
 
-// Outcome is that of a record's transaction. It is empty for a record that consumers of committed records get.
+// Outcome says what became of a record's transaction. It is empty for a record that consumers of committed records get.
 type Outcome string
 
 // The outcomes.

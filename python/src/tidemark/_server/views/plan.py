@@ -214,7 +214,7 @@ class Planner:
     ) -> tuple[Document, pa.Schema]:
         """Returns the server's document of the plan, and the columns of the view.
 
-        is_counted is that of `plan_totals`. By default it holds if rows expire, or the view could not be computed again after that.
+        is_counted adds counts to totals, as in `plan_totals`. By default it holds if rows expire, or the view could not be computed again after that.
         """
         program = self._program
         expires = any(table.expires for table in self._tables.values())
