@@ -37,6 +37,7 @@ func limitLabels(catalog *pgsource.Catalog, level meta.Level) {
 			size := len(strings.Join(c.Labels, `","`))
 			if size > left || level < meta.LevelRelease0120 {
 				source.Columns[i].Labels = nil
+				source.Columns[i].HasTooManyLabels = level >= meta.LevelRelease0120
 				continue
 			}
 			left -= size

@@ -26,6 +26,9 @@ func (s *shape) textTypes() texttype.Columns {
 		}
 		t = t.WithLabels(c.Labels)
 		t.MayGrow = t.Labels != nil
+		if c.HasTooManyLabels && name == texttype.Enum {
+			t = t.WithTooManyLabels()
+		}
 		types[c.Name] = t
 	}
 	return types

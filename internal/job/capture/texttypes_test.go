@@ -67,6 +67,6 @@ func TestLabelsAreSavedOnlyIfTheyAreFewAndAllNodesKnowOfThem(t *testing.T) {
 	for level, want := range map[meta.Level][]string{meta.LevelRelease0120 - 1: nil, meta.LevelRelease0120: {"a"}} {
 		columns := []pgsource.Column{{Labels: []string{strings.Repeat("x", maxLabelBytes+1)}}, {Labels: []string{"a"}}}
 		limitLabels(&pgsource.Catalog{Tables: []*pgsource.Table{{Columns: columns}}}, level)
-		require.Equal(t, []pgsource.Column{{}, {Labels: want}}, columns)
+		require.Equal(t, []pgsource.Column{{HasTooManyLabels: want != nil}, {Labels: want}}, columns)
 	}
 }

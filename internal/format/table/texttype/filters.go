@@ -64,6 +64,8 @@ func (all Columns) corrected(test filter.TextTest) ([]filter.TextTest, error) {
 	case !found || !t.IsEmulated || all.isSame(t, c):
 	case t.Labels != nil:
 		return t.labelsIn(test)
+	case t.Name == Enum:
+		return nil, fmt.Errorf("%w: the enum in column %q has too many labels for a capture to keep their order; list them with IN", filter.ErrInvalid, test.Column)
 	case t.Name == "uuid":
 		digits := uuidDigits.FindStringSubmatch(strings.ToLower(uuidMarks.Replace(test.Constant)))
 		if digits == nil {

@@ -111,6 +111,13 @@ func (t Type) WithLabels(labels []string) Type {
 	return t
 }
 
+// WithTooManyLabels returns an enum whose order will never be known. It is emulated, so SQL and filters refuse to order it.
+func (t Type) WithTooManyLabels() Type {
+	t.IsEmulated = true
+	t.Advice = "list the labels with IN or cast it to text, since it has too many labels for a capture to keep their order"
+	return t
+}
+
 // spellings has the compiled expressions, of which there is one for each known type and length.
 var spellings sync.Map
 

@@ -112,6 +112,8 @@ type Column struct {
 	TypeName string `json:"type_name,omitempty"`
 	// Labels lists the type's labels in their order, if it is an enum. Releases before 0.12.0 lack them.
 	Labels []string `json:"labels,omitempty"`
+	// HasTooManyLabels says that they were left out for their size.
+	HasTooManyLabels bool `json:"too_many_labels,omitempty"`
 	// Collation is zero if its values sort by their bytes, or have no collation. Releases before 0.8.0 lack it.
 	Collation texttype.Collation `json:"collation,omitzero"`
 	// IsNumeric is set for the type numeric and its domains.
