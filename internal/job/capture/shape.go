@@ -171,9 +171,18 @@ func sameDefinition(a, b *pgsource.Table) bool {
 	if b == nil {
 		return false
 	}
-	estimated := *b
-	estimated.Rows = a.Rows
-	return reflect.DeepEqual(*a, estimated)
+	return reflect.DeepEqual(definitionOf(*a), definitionOf(*b))
+}
+
+// definitionOf also drops the labels of the columns, which [limitLabels] may have taken from one result only. Texts shows their changes.
+func definitionOf(t pgsource.Table) pgsource.Table {
+	t.Rows = 0
+	t.Columns = slices.Clone(t.Columns)
+	for i := range t.Columns {
+		t.Columns[i].Labels = nil
+		t.Columns[i].HasTooManyLabels = false
+	}
+	return t
 }
 
 // keyProblem returns why a table must not be published, or nil. PostgreSQL refuses to update a published table that lacks a usable key.

@@ -70,3 +70,15 @@ func TestLabelsAreSavedOnlyIfTheyAreFewAndAllNodesKnowOfThem(t *testing.T) {
 		require.Equal(t, []pgsource.Column{{HasTooManyLabels: want != nil}, {Labels: want}}, columns)
 	}
 }
+
+func TestATableWhoseLabelsAreNotSavedStillMatchesItsSource(t *testing.T) {
+	read := func(text uint32) *pgsource.Table {
+		return &pgsource.Table{Columns: []pgsource.Column{{Labels: []string{strings.Repeat("x", maxLabelBytes+1)}}}, Texts: []uint32{text}}
+	}
+	for _, level := range []meta.Level{meta.LevelRelease0120 - 1, meta.LevelRelease0120} {
+		saved := read(1)
+		limitLabels(&pgsource.Catalog{Tables: []*pgsource.Table{saved}}, level)
+		require.True(t, sameDefinition(saved, read(1)))
+		require.False(t, sameDefinition(saved, read(2)))
+	}
+}
