@@ -17,6 +17,7 @@ from .texts import LEADING_POINT
 
 _EXTRACTS = "extracts_json"  # a field of a node, which DuckDB ignores and a copy keeps
 _MAKES_ARRAY = ("list", "array_agg", "list_value", "ARRAY_CONSTRUCTOR")
+_MATCHES = re.compile(r"!?~~\*?|(not_)?i?like_escape")
 _TO_TEXT = ("->>", "json_extract_string", "json_extract_path_text")
 
 # DuckDB reads a number with a fraction as a float. So such numbers become strings that begin with a zero byte, which no jsonb has,
@@ -74,11 +75,19 @@ def print_unscaled(tree: Tree, session: Session) -> None:
     for value, (scale, is_unscaled) in changes:
         if not is_unscaled:
             continue
-        cast = tree.parent(value)
-        compared = (constant_text(other) or "" for one, _, other in tree.parent(cast).comparisons() if one is cast)
-        if any(re.search(rf"\.\d{{{scale},}}0$", text) for text in compared):
+        if _depends_on_last_zeros(tree, tree.parent(value), scale):
             session.notices.add("a numeric without a scale does not keep the zeros at its end here, so its text has none; compare it as a number")
         tree.replace(value, without_added_zeros("$1", scale), value)
+
+
+def _depends_on_last_zeros(tree: Tree, text: Node, scale: int) -> bool:
+    """Reports whether a query tests the decimals in the text of a number. Of 9.5 and 9.50, only one would pass in PostgreSQL."""
+    user = tree.parent(text)
+    compared = (constant_text(other) or "" for one, _, other in user.comparisons() if one is text)
+    if any(re.search(rf"\.\d{{{scale + 1},}}$", each) for each in compared):
+        return True
+    pattern = constant_text(user.arguments[1]) if _MATCHES.fullmatch(user.function) and user.arguments[0] is text else None
+    return pattern is not None and "." in pattern and not pattern.endswith("%")
 
 
 def print_unscaled_elements(tree: Tree, session: Session) -> None:
