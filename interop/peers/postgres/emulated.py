@@ -2,12 +2,14 @@
 
 import json
 import sys
+import tempfile
 import unittest
 import urllib.request
 import warnings
 from collections.abc import Callable
 from typing import Any, ClassVar
 
+import duckdb
 import psycopg
 import tidemark
 from peers.capture.rig import Postgres, Tidemark, hold_port, shared, until
@@ -24,6 +26,9 @@ insert into s.t values (1, 'low', 'Ana@x.org', 'NO', '2 hours', '{UUID}1', '{{hi
     (5, 'high', 'Cy@y.org', 'SE', '24 hours', '{UUID}1', null, 2), (6, 'low', 'BO@x.org', 'SE', '-1 mons +2 days -00:00:01.5', null, null, 2);
 create table s.people (email citext primary key, name text, age int);
 insert into s.people values ('ANA@x.org', 'Ana@x.org', 30), ('Di@x.org', 'di', 40);
+create table s.lists (id int primary key, emails citext[], us urgency[], waits interval[], refs uuid[]);
+insert into s.lists values (1, '{{Ana@x.org,bo@x.org}}', '{{high,low}}', '{{"10 hours","2 hours"}}', '{{{UUID}1}}'), (2, '{{ANA@x.org,BO@x.org}}', '{{medium}}', '{{"1 day"}}', '{{}}'),
+    (3, '{{}}', '{{low}}', '{{"24 hours"}}', null), (4, null, null, null, null);
 create table s.money (id int primary key, bare numeric, fixed numeric(9, 2), nine numeric(38, 9), fine numeric, doc jsonb);
 insert into s.money values (1, 42, 1.50, 1, 0.1234567890123, '{{"price": 20.00, "ether": 0.123456789012345678, "n": 7, "in": {{"a": [1.10, -2.50]}}, "t": "1.50 \"2.0\""}}'),
     (2, -0.25, 100, 2.5, 10, '{{"price": 1e3, "t": "", "": 0.10}}'), (3, null, null, null, null, null), (4, 100, 0, 0, 0, '{{"price": "20.00"}}');
@@ -77,6 +82,15 @@ QUERIES = [
     f"select count(*) as c from s.t where ref > '{UUID}1'",
     "select count(*) as c from s.t where code = 'NO'",
     "select code || '|' as c from s.t order by id",
+    "select array_to_string(array_agg(distinct u), ',') as a, array_to_string(array_agg(distinct u order by u desc nulls last), ',') as d from s.t",
+    "select n, (array_agg(distinct u))[2] as a, (array_agg(distinct u order by u nulls first) filter (where id > 1))[1] as b from s.t group by n order by a",
+    "select lower(array_to_string(array_agg(distinct email), ',')) as a, (array_agg(distinct waited))[2]::text as w from s.t",
+    "select id from s.t where email = any (array['Ana@x.org', 'CY@Y.ORG']) or email <> all (array['bo@x.org', 'ana@X.org', 'Cy@y.org']) order by id",
+    "select id from s.t left join (values ('Ana@x.org'), ('CY@Y.ORG')) v(x) on email = x where x is not null or email = (select 'bo@x.org') order by id",
+    "select id from s.t where email = any (array(select email from s.people)) order by id",
+    "select id from s.lists where 'BO@X.ORG' = any (emails) and 'medium' < any (us) order by id",
+    "select id, array_position(emails, 'BO@X.ORG') as p, (array_append(us, 'low'))[1] > 'low' as a from s.lists where id < 4 order by id",
+    "select count(*) as c from s.lists a join s.lists b on a.emails = b.emails and a.emails @> b.emails where a.id < 3",
 ]
 # Only PostgreSQL's dialect has these.
 NUMBERS = [
@@ -110,6 +124,79 @@ OTHERS = [
     "select id from s.t t where exists (select from s.people p where p.email = t.email) and not exists (select where false) order by id",
     "select E'a\\1'\n'2\\'; select 2; --' -- it's\n'\\n''' as t",
 ]
+# Each use below must have PostgreSQL's result for each type, or be refused. @ is the column, and # a constant.
+SAMPLES = {"u": "'medium'", "email": "'ANA@X.ORG'", "waited": "'1 day'", "ref": f"'{UUID}1'"}
+USES = [
+    *(f"select id from s.t where {each}" for each in (
+        "@ = any (array[#])", "@ <> all (array[#])", "@ > all (array[#])", "# = any (array[@])", "array[@] = array[#]",
+        "array[@] < (select array[@] from s.t where id = 3)", "array[@] && (select array_agg(@) from s.t where id = 3)", "array_position(array[@], #) = 1",
+        "(array_remove(array[@], #))[1] is null", "(array[@] || array[@])[2] >= #", "(array_cat(array[@], array[@]))[1:1] = array[@]", "(@, id) in ((#, 1), (#, 3), (#, 5))",
+        "(@, n) in (select @, n from s.t where id = 3)", "@ is distinct from #", "@ between symmetric # and #", "coalesce(@, #) = #", "nullif(@, #) is null",
+        "case when id > 1 then @ end <= #", "greatest(@, #) = #", "@ in (values (#))", "(select x from unnest(array[@]) v(x)) >= #", "@ < (select max(@) from s.t)",
+        "@ >= all (array(select @ from s.t where id < 4))", "exists (select 1 from s.t o where o.@ = # and o.n = 1)", "concat(@, '') = #", "to_json(@) is not null",
+    )),
+    "select id from s.t order by array[@], id",
+    "select id from s.t order by (@, id)",
+    "select id from (select id, unnest(array[@]) as x from s.t) v order by x, id",
+    "select id from s.t, lateral (select @ as x) v order by x, id",
+    "select id from (select @, id from s.t) v order by v",
+    "with recursive r(k, id, x) as (select 0, id, @ from s.t union all select k + 1, id, x from r where k < 1) select id from r order by x, id",
+    "select dense_rank() over w from s.t window w as (order by @) order by id",
+    "select count(*) over (order by @ range between current row and unbounded following) from s.t order by id",
+    "select count(*) from s.t group by array[@] order by 1",
+    "select count(*) from s.t group by grouping sets ((@), ()) order by 1",
+    "select count(*) from s.t a natural join (select @ from s.t) b",
+    "select count(*) from s.t a full join (select @ from s.t) b using (@)",
+    "select count(*) from (select @ from s.t except all select @ from s.t where id = 3) x where @ = #",
+    "select count(*) from (select distinct v from (select @ from s.t) v) x",
+    "select lower((percentile_disc(0.3) within group (order by @))::text) from s.t",
+    "select lower((array(select @ from s.t order by @))[2]::text)",
+    "select lower((array(select distinct @ from s.t order by 1 desc nulls last))[1]::text)",
+    "select lower((array_agg(distinct @ order by @ desc nulls first))[2]::text) from s.t where id <> 5 and id <> 3",
+    "select lower(json_agg(distinct @) ->> 0) from s.t",
+    "select lower((max(array[@]))[1]::text) from s.t where id < 3",
+    "select string_agg(distinct @::text, ',' order by @::text) from s.t",
+    "select lower(x::text) from (select unnest(array_agg(distinct @)) as x from s.t where id < 3) v",
+]
+# PostgreSQL's users write these every day.
+ORDINARY = [
+    *(f"select id from s.t where {each} order by id" for each in (
+        "email = any ('{ANA@X.ORG,x}')", "email <> all ('{ANA@X.ORG,x}')", "u = any ('{low,high}')",
+        f"ref = any ('{{{UUID}1}}')", "email ilike 'A%'", "position('@' in email) > 3", "length(trim(email)) > 8", "starts_with(email, 'A')",
+    )),
+    *(f"select id from s.lists where {each} order by id" for each in (
+        "emails @> '{ana@X.ORG}'", "us && '{low,medium}'", "us <> '{}'", "'low' = any (us)", "cardinality(us) > 1", "array_length(emails, 1) = 2", f"'{UUID}1' = any (refs)", "'1 day' = any (waits)", "emails is null",
+    )),
+    "select initcap(email), upper(email), md5(email), left(email, 2), format('%s %L', u, email), concat_ws('-', u, waited), email || u, reverse(email) from s.t order by id",
+    "select json_build_object('u', u, 'e', email) ->> 'u', to_json(t) ->> 'email', row_to_json(t) ->> 'u', us::text from s.t t order by id",
+    "select json_agg(u order by id) ->> 0, json_agg(distinct u) ->> 1, string_agg(email, ',' order by id), (array_agg(distinct u order by u desc))[2], count(waited) from s.t",
+    "select array_to_string(array_remove(us, 'low'), ','), array_to_string(array_append(us, 'low'), ','), array_upper(us, 1) from s.lists where id < 3 order by id",
+    "select string_agg(distinct email, ',') is not null, bool_or(u = 'low') from s.t",
+    "select lag(u) over (order by id), first_value(email) over (order by u, id), to_char(id, 'FM00'), date_trunc('hour', waited)::text from s.t where id < 6 order by id",
+]
+# Only DuckDB has these. Each has the result of the query beside it, or is refused.
+OF_DUCKDB = {
+    "select id from s.t order by {'x': u}, id": "select id from s.t order by u, id",
+    "select id from (select id, {'x': u, 'y': id} as s from s.t) order by s.x, s['y']": "select id from s.t order by u, id",
+    "select id from (select * rename (u as v) from s.t) order by v, id": "select id from s.t order by u, id",
+    "select id from (select u, id from s.t) order by #1, #2": "select id from s.t order by u, id",
+    "select id from query_table('shop.s_t') order by u, id": "select id from s.t order by u, id",
+    "select max(columns('^u$')) from s.t": "select max(u) from s.t",
+    "select max from (summarize select u from s.t)": "select max(u) from s.t",
+    "select list_sort(list(u))[-2] from s.t": "select max(u) from s.t",
+    "select list_aggregate(list(u), 'max') from s.t": "select max(u) from s.t",
+    "select list_reduce(list(u), lambda a, b: greatest(a, b)) from s.t": "select max(u) from s.t",
+    "select arg_max_null(id, u) from s.t where id < 4": "select 2",
+    "select len([x for x in list(u) if x > 'low']) from s.t": "select count(*) from s.t where u > 'low'",
+    "select list_unique(list(email)) from s.t": "select count(distinct email) from s.t",
+    "select count(distinct hash(email)) from s.t where id < 4": "select count(distinct email) from s.t where id < 4",
+    "select count(*) from (select email, n from s.t) pivot (count(*) for n in (1, 2))": "select count(*) from (select distinct email from s.t) x",
+    "select count(*) from (pivot (select email, n from s.t) on n)": "select count(*) from (select distinct email from s.t) x",
+    "select \"1\" from (select u, n from s.t) pivot (max(u) for n in (1))": "select max(u) from s.t where n = 1",
+    "pivot (select u, 1 as n from s.t) on n using max(u)": "select max(u) from s.t",
+    "select max(v) from (select u from s.t) unpivot (v for k in (u))": "select max(u) from s.t",
+    "select u from (select u, n from s.t) pivot (count(*) for n in (1)) order by u": "select distinct u from s.t order by u",
+}
 
 
 def as_texts(rows: Any) -> list[list[str | None]]:
@@ -157,14 +244,82 @@ class Emulated(unittest.TestCase):
                 self.assertEqual(arrange(as_texts(ask(query.replace(" s.", " shop.s_")))), arrange(as_texts(wanted)))
 
     def test_postgresqls_port(self) -> None:
-        self.compare(self.by_postgres, QUERIES + NUMBERS + OTHERS)
+        self.compare(self.by_postgres, QUERIES + NUMBERS + OTHERS + ORDINARY)
 
     def test_python_and_http(self) -> None:
         self.compare(self.by_python, QUERIES)
         self.compare(self.by_http, QUERIES)
 
+    def compare_or_refuse(self, ask: Callable[[str], Any], query: str, reference: str) -> None:
+        try:
+            wanted = self.theirs.execute(reference.encode()).fetchall()
+        except psycopg.ProgrammingError:  # it has no such operator for the type
+            return
+        with self.subTest(query, interface=ask.__name__):
+            try:
+                found = ask(query.replace(" s.t", " shop.s_t"))
+            except (psycopg.DatabaseError, tidemark.Error, duckdb.Error) as error:
+                self.assertRegex(str(error), "compared as text|does not exist")  # the second is for a function
+                return
+            self.assertEqual(as_texts(found), as_texts(wanted))
+
+    def test_any_use_has_postgresqls_result_or_is_refused(self) -> None:
+        for column, constant in SAMPLES.items():
+            for use in USES:
+                query = use.replace("@", column).replace("#", constant) + " order by id" * use.startswith("select id from s.t where")
+                self.compare_or_refuse(self.by_postgres, query, query)
+                self.compare_or_refuse(self.by_python, query, query)
+        for query, reference in OF_DUCKDB.items():
+            self.compare_or_refuse(self.by_python, query, reference)
+
+    def test_an_array_as_a_parameter(self) -> None:
+        for column, constant in SAMPLES.items():
+            for operator in "= any", "<> all":
+                query = f"select id from s.t where {column} {operator} ($1) order by id"
+                values = [constant.strip("'")]
+                wanted = self.theirs.execute(query.encode(), [values]).fetchall()
+                query = query.replace(" s.", " shop.s_")
+                with self.subTest(query):
+                    for binary in False, True:
+                        self.assertEqual(self.ours.execute(query.encode(), [values], binary=binary).fetchall(), wanted)
+                    self.assertEqual(self.server.db.sql(query, [values]).fetchall(), wanted)
+        for condition, values in ("emails @> $1", ["ana@X.ORG"]), ("emails && $1", ["bo@X.ORG", "x"]), ("us @> $1", ["low"]), ("emails = $1", []):
+            query = f"select id from s.lists where {condition} order by id"
+            wanted = self.theirs.execute(query.encode(), [values]).fetchall()
+            query = query.replace(" s.", " shop.s_")
+            with self.subTest(query):
+                self.assertEqual(self.server.db.sql(query, [values]).fetchall(), wanted)
+                self.assertEqual(self.ours.execute(query.encode(), [values]).fetchall(), wanted)
+
+    def test_own_views_macros_and_frames(self) -> None:
+        with tidemark.connect(self.server.flight) as db, tempfile.TemporaryDirectory() as directory:
+            by_urgency = self.theirs.execute("select id from s.t order by u, id").fetchall()
+            db.sql("create view first as select * from shop.s_t; create view second as select id, u as v from first")
+            self.assertEqual(db.sql("select id from second order by v, id").fetchall(), by_urgency)
+            self.assertEqual(db.sql("select id from frame order by u, id", frame=db.table("shop.s_t")).fetchall(), by_urgency)
+            db.sql(f"copy (select id from shop.s_t where id > ? order by u, id) to '{directory}/ids.csv'", [0])
+            self.assertEqual(db.sql(f"from '{directory}/ids.csv'").fetchall(), by_urgency)
+            self.assertEqual(db.sql("select n, high from (pivot shop.s_t on u using count(*) group by n) order by n").fetchall(), [(1, 1), (2, 1)])
+            db.sql("create macro above(a, b) as a > b; create macro everything() as table select * from shop.s_t")
+            self.assertEqual(db.sql("select id from shop.s_t where above(id, 0) order by u, id").fetchall(), by_urgency)
+            for query in "select id from shop.s_t where above(u, 'low')", "from everything() order by u", "from everything() order by 2":
+                self.assertRaisesRegex(tidemark.Error, "compared as text", db.sql, query)
+            db.sql("drop view second; create temp table second as select 'b' as v union all select 'a'")
+            self.assertEqual(db.sql("from second order by v").fetchall(), [("a",), ("b",)])
+
+    def test_an_enum_with_too_many_labels_is_not_ordered(self) -> None:
+        labels = ", ".join(f"'{number:060}'" for number in range(600, 0, -1))
+        self.source.sql(f"create type wide as enum ({labels}); create schema w; create table w.t (id int primary key, k wide); insert into w.t values (1, '{1:060}')")
+        self.server.run("capture", "create", "wide", "--from", self.source.url("postgres"), "--tables", "w.*", "--wait")
+        query = "select max(k) as m from wide.w_t"
+        self.assertRaisesRegex(psycopg.errors.FeatureNotSupported, "too many labels", self.by_postgres, query)
+        self.assertRaisesRegex(tidemark.Error, "too many labels", self.by_python, query)
+        self.assertIn("too many labels", self.server.run("view", "create", "widest", query, code=1))
+        self.assertIn("too many labels", self.server.run("read", "wide.w_t", "--where", "k > 'a'", code=1))
+        self.assertEqual(self.by_python(f"select count(distinct k) from wide.w_t where k = '{1:060}'"), [(1,)])
+
     def test_a_second_rewriting_changes_nothing(self) -> None:
-        tables = {name: self.server.db._connection.describe(name) for name in ("shop.s_t", "shop.s_people")}
+        tables = {name: self.server.db._connection.describe(name) for name in ("shop.s_t", "shop.s_people", "shop.s_lists")}
         for query in QUERIES:
             once = emulated(Statement(query.replace(" s.", " shop.s_")), tables)
             self.assertIs(emulated(once, tables), once, query)
@@ -222,7 +377,8 @@ class Emulated(unittest.TestCase):
             self.assertRaises(psycopg.errors.FeatureNotSupported, self.by_postgres, query)
             self.assertRaisesRegex(tidemark.Error, "compared as text", self.by_python, query)
             self.assertIn("compared as text", self.server.run("view", "create", "refused", query, code=1))
-        self.assertRaises(psycopg.errors.FeatureNotSupported, self.by_postgres, "select id from shop.s_money where bare::text = '42.00'")
+        for test in "= '42.00'", "in ('-0.25')", "like '%.50'":
+            self.assertRaises(psycopg.errors.FeatureNotSupported, self.by_postgres, f"select id from shop.s_money where bare::text {test}")
         for condition in "u > 'urgent'", "ref = 'x'":
             self.assertRaises(psycopg.errors.InvalidTextRepresentation, self.by_postgres, f"select id from shop.s_t where {condition}")
 

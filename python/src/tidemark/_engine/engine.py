@@ -8,7 +8,7 @@ import time
 import warnings
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from difflib import get_close_matches
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any
@@ -435,7 +435,10 @@ class Engine:
         blocked = self._refuse_outdated(cursor, found.statements, [each for each in opened if not change or each[0].name != change.name])
         described = [table for table, _ in opened]
         tables_of_frames = {name: change.name if change and name == ROWS else "" for name in found.frames}
-        text = for_columns(text, found.statements, described, parameters, self.search_path, prepared.collations, found.views, tables_of_frames)
+        handles = {name: self._describe_handle(name, frame) for name, frame in found.frames.items() if _has_emulated_types(frame)}
+        tables_of_frames |= {name: table.name for name, table in handles.items()}
+        typed = [*described, *handles.values()]
+        text = for_columns(text, found.statements, typed, parameters, self.search_path, prepared.collations, found.views, tables_of_frames)
         text = with_constraints(text, described, self.search_path)
         prepared.collations.check_unscanned(cursor)
         try:
@@ -450,6 +453,11 @@ class Engine:
             raise _with_suggestion(error, self.catalog.list_tables) from None
         self._remember(statement, cursor, frames)
         return result
+
+    def _describe_handle(self, name: str, handle: Table) -> Description:
+        """Returns a table with just its columns, under a name that no query spells."""
+        table = source_of(handle).connection.describe(handle.name)
+        return replace(table, name=f"{INTERNAL}frame.{name}", schema=handle.schema, hidden_columns=())
 
     def _refuse_outdated(
         self, cursor: duckdb.DuckDBPyConnection, statements: list[Statement], opened: list[tuple[Description, Source]]
@@ -552,8 +560,13 @@ class Engine:
             if verb in ("create", "alter", "drop"):  # which may have hit the view of a table
                 self._attachments.invalidate()
             if kind in ("view", "macro", "function"):
-                self._definitions[name] = statement
+                is_kept = kind == "view" and name in self._definitions and statement.words[2:5] == ["if", "not", "exists"]
+                self._definitions[name] = self._definitions[name] if is_kept else statement
                 self._frames |= {key: frame for key, frame in frames.items() if mentions(statement.text, key)}
+            elif statement.words[:2] == ["drop", "view"]:  # a table may take its name
+                for word in self._definitions.keys() & statement.words[2:]:
+                    if (self._definitions[word].created() or ("",))[0] == "view" and not _has_view(cursor, word):
+                        del self._definitions[word]
             elif verb == "alter" and statement.words[-3:-1] == ["rename", "to"]:
                 if statement.words[-4] in self._definitions:
                     self._definitions[statement.words[-1]] = self._definitions.pop(statement.words[-4])
@@ -567,6 +580,14 @@ class Engine:
 
 def _search_path(cursor: duckdb.DuckDBPyConnection) -> list[str]:
     return list(cursor.sql("SELECT current_schemas(false)").fetchall()[0][0])
+
+
+def _has_emulated_types(frame: Any) -> bool:
+    return isinstance(frame, Table) and source_of(frame).has_emulated_types
+
+
+def _has_view(cursor: duckdb.DuckDBPyConnection, name: str) -> bool:
+    return bool(cursor.sql(f"SELECT 1 FROM duckdb_views() WHERE lower(view_name) = {quote_text(name)}").fetchall())
 
 
 def _portable(frame: Any) -> Any:

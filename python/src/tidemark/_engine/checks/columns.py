@@ -17,7 +17,8 @@ from tidemark._engine.syntax.tree import Tree
 
 from .collations import CollationCheck, collated_keys
 from .hidden import exclude_from_stars, unnamed
-from .texttypes import TextComparisons, TextType, named_warnings, text_types
+from .texttypes import TextComparisons, TextType, text_types
+from .unseen import describe_own_views, has_query, named_warnings, reads_all_columns, suspected_types
 from .warnings import may_read
 
 
@@ -36,21 +37,30 @@ def for_columns(
     statements has its own, and the definitions and views that it uses. frames has the full name of the table that each stands for, or nothing.
     """
     described = {table.name: table for table in tables}
-    types = {key: kind for key, kind in text_types(described).items() if any(may_read(each, key.column) for each in statements)}
     hidden = {table.name: table.hidden_columns for table in tables}
-    if not types and all(unnamed(names, statements) == list(names) for names in hidden.values()):
+    has_types = any(may_read(each, key.column) or reads_all_columns(each) for key in text_types(described) for each in statements)
+    if not has_types and all(unnamed(names, statements) == list(names) for names in hidden.values()):
         return text
-    tree = _tree_of(Statement(text))
-    original = tree.statement.text if tree else ""
-    unseen = len(statements) - 1  # whose queries are not in the tree
-    if tree is not None and views:
-        with suppress(InvalidError):  # too large
-            tree = _tree_of(expanded(tree.statement, views, hidden, search_path()))
-            unseen -= len(views)
-    messages = named_warnings(types, statements) if tree is None or unseen else []
-    if tree is not None:
-        path, values = search_path(), by_name(parameters)
-        columns = {table.name: table.schema.names for table in tables}
+    path, values = search_path(), by_name(parameters)
+    unseen = describe_own_views(statements[1 : len(statements) - len(views)], described, views, path)
+    types = {key: kind for key, kind in text_types(described).items() if any(may_read(each, key.column) for each in statements)}
+    columns = {name: table.schema.names for name, table in described.items()}
+    messages = []
+    statement = Statement(text)
+    parts = _divided(statement)
+    if has_query(Statement(" ".join(part for part in parts if isinstance(part, str)))):
+        if statement.document.get("error_type") == "parser":  # which DuckDB is to report
+            return text
+        unseen.append(statements[0])
+    for at, part in enumerate(parts):
+        if isinstance(part, str):
+            continue
+        tree = part
+        if views:
+            try:
+                tree = _tree_of(expanded(tree.statement, views, described, path)) or tree
+            except InvalidError:  # too large
+                unseen += [view.statement for view in views.values()]
         exclude_from_stars(Lineage(tree, columns, path, frames), hidden)
         emulate_types(tree, described, path, values, frames)
         lineage = Lineage(tree, columns, path, frames)
@@ -60,9 +70,15 @@ def for_columns(
         messages += sorted(each.warning() for each in misread)
         keys = collated_keys(lineage, types)
         messages += [key.warning for key in keys if not key.can_check]
-        collations.keys = [key for key in keys if key.warning not in messages]
+        collations.keys = [*collations.keys, *(key for key in keys if key.warning not in messages)]
         if tree.is_changed:
-            text = text.removesuffix(original) + tree.text()
+            parts[at] = tree.text()
+            text = "".join(each if isinstance(each, str) else each.statement.text for each in parts)
+        if tree.statement.computes_names():
+            unseen.append(tree.statement)
+    if unseen:
+        refuse_text_comparisons(suspected_types(text_types(described), statements, unseen))
+        messages += named_warnings(types, statements)
     for message in dict.fromkeys(messages):
         warn(message)
     return text
@@ -79,9 +95,22 @@ def _misread_in_views(views: PlainViews, tables: Mapping[str, Description]) -> s
     return found
 
 
-def _tree_of(statement: Statement) -> Tree | None:
-    """Takes a query, or a statement that ends with one."""
+def _divided(statement: Statement) -> list[Tree | str]:
+    """Returns the queries of a statement, and the text around them."""
     for query in statement, statement.final_query:
-        if query and statement.text.endswith(query.text) and (document := parse(query.text, is_verbose=True)).query:
-            return Tree(query, document)
-    return None
+        if query and statement.text.endswith(query.text) and (tree := _tree_of(query)):
+            return [statement.text.removesuffix(query.text), tree]
+    numbered = statement.with_numbered_parameters()
+    parts: list[Tree | str] = []
+    done = 0
+    for opening, closing in numbered.subqueries():  # as in COPY (query) TO
+        start, end = numbered.tokens[opening].end, numbered.tokens[min(closing, len(numbered.tokens) - 1)].start
+        if tree := _tree_of(Statement(numbered.text[start:end])):
+            parts += [numbered.text[done:start], tree]
+            done = end
+    return [*parts, numbered.text[done:]] if parts else [statement.text]
+
+
+def _tree_of(query: Statement) -> Tree | None:
+    document = parse(query.text, is_verbose=True)
+    return Tree(query, document) if document.query else None

@@ -6,22 +6,30 @@ The server's package texttype says how each type compares.
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields
-from itertools import chain
+from functools import cache
+from itertools import chain, islice
 from typing import Any, Protocol
 
 import pyarrow as pa
 
 from tidemark._client.connection import Document
+from tidemark._engine.syntax.containers import CARRYING, REORDERED, Tracer
 from tidemark._engine.syntax.lineage import Lineage, Source, Stored
 from tidemark._engine.syntax.node import Node
-from tidemark._engine.syntax.statement import Statement
-from tidemark._engine.syntax.tree import constant_text, is_untyped, type_of_cast
+from tidemark._engine.syntax.parser import evaluate
+from tidemark._engine.syntax.tree import Tree, constant_text, is_untyped, type_of_cast
 
-from .warnings import ORDERING, ordered_arguments, ordered_names
+from .warnings import ORDERING, ordered_arguments
 
-_LIST_TESTS = ("contains", "has", "has_any", "has_all", "position", "remove", "intersect")
+_LIST_TESTS = ("contains", "has", "has_any", "has_all", "position", "indexof", "remove", "intersect")
 _EQUATING = {"nullif", "@>", "<@", "&&", *(f"{prefix}_{name}" for prefix in ("list", "array") for name in _LIST_TESTS)}
-_GROUPING = {"mode", "histogram", "approx_count_distinct", "list_distinct", "array_distinct"}
+_GROUPING = {"mode", "histogram", "approx_count_distinct", "entropy", "hash", "list_distinct", "array_distinct", "list_unique", "array_unique"}
+# These take values of any type, and only count, print or move them.
+_NEVER_COMPARING = re.compile(
+    r"(list_)?count|len|(char_|character_)?length|cardinality|array_(length|lower|upper)|generate_subscripts|(pg_)?typeof|struct_update"
+    r"|\|\||concat(_ws)?|format|printf|quote_literal|repeat|contains|md5_number_\w+|(list_)?string_agg|group_concat|listagg|array_to_string"
+    r"|(row_|array_)?to_json|json(_\w+)?"
+)
 _MATCHING = re.compile(r"!?~~|(not_)?like_escape|regexp_.*|strpos|replace|split_part|translate")  # citext has its own
 _SAME_WITH_PADDING = re.compile(r"!?~~\*?|(not_)?i?like_escape|regexp_(matches|full_match)|r?trim|count|concat|array_length")
 _UUID = re.compile("-?".join(["([0-9a-f]{4})"] * 8))
@@ -44,9 +52,15 @@ class TextType:
     labels: tuple[str, ...] = ()  # of an enum, in their order, if the server knows them
     is_list: bool = False  # of such values
 
+    @property
+    def lacks_labels(self) -> bool:
+        return self.name == "enum" and not self.labels
+
     def fits(self, origins: Iterable[Source]) -> bool:
         """Reports whether the constants among some origins can have the type. Otherwise, as in coalesce(status, 'none'), all are text."""
         texts = [each.text for each in origins if isinstance(each, Node) and each.text is not None]
+        if self.is_list:  # a constant may stand for a whole array
+            texts = [text for text in texts if not text.startswith(("{", "["))]
         if self.name == "uuid":
             return all(map(as_uuid, texts))
         return not self.labels or set(texts).issubset(self.labels)
@@ -99,12 +113,26 @@ def text_types(tables: Mapping[str, TypedTable]) -> dict[Stored, TextType]:
     return types
 
 
-def named_warnings(types: Mapping[Stored, TextType], statements: Sequence[Statement]) -> list[str]:
-    """Is for statements without one tree, which may compare any column that they name."""
-    named = [each for each in types.values() if any(each.column.lower() in statement.words for statement in statements)]
-    ordered = {path[-1].lower() for path in ordered_names(list(statements))}
-    collated = [each.collation_warning() for each in named if each.locale and each.column.lower() in ordered]
-    return collated + [each.warning() for each in named if each.padded or not each.keeps_order]
+def tracer_for(lineage: Lineage, types: Mapping[Stored, TextType]) -> Tracer:
+    return Tracer(lineage, lambda column: column in types and types[column].is_list)
+
+
+def is_empty_list(value: Node) -> bool:
+    return (value.function == "list_value" or value.type == "ARRAY_CONSTRUCTOR") and not value.arguments
+
+
+def is_sorted_afterwards(tree: Tree, call: Node) -> bool:
+    """Reports whether the emulation corrects the order and the duplicates of an aggregate's list."""
+    user = next(islice(tree.ancestors(call), 1, None), Node())
+    return any(each.kind == "LAMBDA" and each["lhs"].column == REORDERED for each in user.arguments)
+
+
+@cache
+def _typed_functions() -> set[str]:
+    """Returns the scalar functions that take only certain types. They have one meaning for all text."""
+    query = """SELECT function_name FROM duckdb_functions() GROUP BY ALL
+        HAVING bool_and(function_type = 'scalar' AND NOT regexp_matches(concat(parameter_types::VARCHAR, varargs), $1))"""
+    return {name for (name,) in evaluate(query, r"\b(ANY|[A-Z])\b")}
 
 
 def range_operands(lineage: Lineage, node: Node) -> Iterator[Source]:
@@ -133,19 +161,25 @@ class TextComparisons:
         self._lineage = lineage
         self._types = types
         self._parameters = parameters
+        self._tracer = tracer_for(lineage, types)
 
     def warnings(self) -> list[str]:
         return sorted(each.warning() for each in self.misread_types())
 
     def misread_types(self) -> set[TextType]:
         found: set[TextType] = set()
-        for node in self._lineage.tree.nodes if self._types else ():
+        tree = self._lineage.tree
+        for node in tree.nodes if self._types else ():
+            call = tree.parent(tree.parent(node)) if "null_order" in node else node
+            if call.get("distinct") and is_sorted_afterwards(tree, call):
+                continue
             ordered = [*range_operands(self._lineage, node), *sorted_values(self._lineage, node)]
             found.update(each for each in self._types_of(ordered) if not each.keeps_order)
             found.update(each for each in self._types_of(chain(*self._grouped(node))) if not each.keeps_equality)
             for one, other in self._compared(node):
                 found.update(each for each in self._types_of(one) if not self._is_same_beside(each, other))
             found.update(self._misread(node))
+            found.update(each for each in self._types_of(self._escaping(node)) if each.emulated and not each.keeps_order)
         return found
 
     def keys(self, node: Node) -> Iterator[Sequence[Source]]:
@@ -155,10 +189,10 @@ class TextComparisons:
         if node.expression.kind != "STAR":
             yield sorted_values(self._lineage, node)
 
-    def _types_of(self, sources: Iterable[Source]) -> list[TextType]:
+    def _types_of(self, sources: Iterable[Source], with_parts: bool = True) -> list[TextType]:
         found = []
         for source in sources:
-            origins = self._lineage.origins([source])
+            origins = (self._tracer if with_parts else self._lineage).origins([source])
             found += [each for each in self._stored_types(origins) if each.fits(origins)]
             found += [each for each in self._stored_types(self._documents(origins)) if each.name == "jsonb"]
         return found
@@ -184,6 +218,10 @@ class TextComparisons:
             yield self._lineage.keyed_by(group, node) if group.integer else [group]
         if node.get("distinct") or node.function in _GROUPING:
             yield from ([value] for each in node.arguments for value in each.row_values or [each])
+        if node.type == "PIVOT" and not node.get("unpivot_names"):
+            yield from ([each] for pivot in node["pivots"] for each in pivot["pivot_expressions"])
+            groups = set(map(str.lower, node["groups"]))  # without any, it groups by the other columns
+            yield from (each.sources for each in self._lineage.outputs(node) if not groups or each.name in groups)
         is_union_all = node.get("union_all") or (node.get("setop_all") and node["setop_type"].startswith("UNION"))
         if node.groups_by_all or (node.branches and not is_union_all):
             yield from (each.sources for each in self._lineage.outputs(node))
@@ -208,7 +246,7 @@ class TextComparisons:
             yield from [(one, other), (other, one)]
 
     def _is_same_beside(self, kind: TextType, others: Sequence[Source]) -> bool:
-        return all(self._is_same(kind, other) for other in self._lineage.origins(others))
+        return all(self._is_same(kind, other) for other in self._tracer.origins(others))
 
     def _is_same(self, kind: TextType, other: Source) -> bool:
         if isinstance(other, Stored):
@@ -216,8 +254,10 @@ class TextComparisons:
             return kind.keeps_equality and (has_same_type or not kind.padded)
         text = self._parameters.get(other.identifier.lower(), constant_text(other))
         if isinstance(text, str):
-            return bool(kind.spelling and re.fullmatch(kind.spelling, text))
-        if text is None and is_untyped(other):
+            return self._is_spelt_as_stored(kind, text)
+        if isinstance(text, list | tuple):
+            return all(each is None or self._is_spelt_as_stored(kind, str(each)) for each in text)
+        if (text is None and is_untyped(other)) or is_empty_list(other):
             return True
         if other.function == "error" or (other.kind == "CAST" and type_of_cast(other)[0] in _VALUE_TYPES):
             return True
@@ -225,13 +265,34 @@ class TextComparisons:
             return True
         return kind.keeps_equality and not kind.padded
 
+    @staticmethod
+    def _is_spelt_as_stored(kind: TextType, text: str) -> bool:
+        return bool(kind.spelling and re.fullmatch(kind.spelling, text))
+
+    def _escaping(self, node: Node) -> Sequence[Source]:
+        """Returns the values that a node may compare, or hand on unnoticed. A function that no rule knows is taken to do so."""
+        if node.type == "PIVOT" and node.get("unpivot_names"):
+            names = [each.get("star_expr") or Node() for pivot in node["pivots"] for each in pivot["entries"]]
+            are_plain = all(each.column for each in names)
+            return names if are_plain else self._columns(node)
+        if node.type == "PIVOT":
+            return list(node["aggregates"])
+        if node.type == "SHOW_REF":
+            return self._columns(node["query"]) if node["show_type"] == "SUMMARY" and node.get("query") else []
+        name = node.function
+        is_known = name in CARRYING or name in _EQUATING or name in _GROUPING or _NEVER_COMPARING.fullmatch(name) or _MATCHING.fullmatch(name)
+        if not name or is_known or self._lineage.passed(node):
+            return []
+        typed = [each for each in node.arguments if self._types_of([each])]
+        return typed if typed and name not in _typed_functions() else []
+
     def _misread(self, node: Node) -> Iterator[TextType]:
         """Yields the types whose text a function or a cast takes otherwise than in PostgreSQL."""
         if node.kind == "CAST":
             is_json = type_of_cast(node)[0] == "JSON"  # as the operands of @> become, and some ranges look like arrays
-            yield from (each for each in self._types_of([node.child]) if each.padded or (is_json and "range" in each.name))
+            yield from (each for each in self._types_of([node.child], with_parts=False) if each.padded or (is_json and "range" in each.name))
         elif node.function and node.function not in _EQUATING and not self._lineage.passed(node):
-            for each in self._types_of(node.arguments):
+            for each in self._types_of(node.arguments, with_parts=False):
                 sees_case = each.ignores_case and _MATCHING.fullmatch(node.function)
                 sees_padding = each.padded and not _SAME_WITH_PADDING.fullmatch(node.function)
                 is_range_bound = "range" in each.name and node.function in ("lower", "upper")

@@ -58,7 +58,7 @@ def server_warnings(statements: list[Statement], table: Description) -> Iterator
 
 
 def may_read(statement: Statement, column: str) -> bool:
-    reads_all = any(node.kind == "STAR" or node.ref_type == "NATURAL" for node in statement.nodes)
+    reads_all = any(node.kind == "STAR" or node.ref_type == "NATURAL" or node.type == "PIVOT" for node in statement.nodes)
     return reads_all or column.lower() in statement.words
 
 

@@ -65,7 +65,7 @@ def merge_equal_rows(values: Values) -> None:
         if not any(values.unsorted_type_of(*each.sources) for each in outputs) or len(set(names)) < len(names):
             continue
         merges = (is_distinct or not query["setop_all"]) and any(values.merging_type_of(*each.sources) for each in outputs)
-        if merges and _knows_columns(values, query):
+        if merges and values.lineage.knows_columns(query):
             _merge(values, query, outputs)
         elif is_set and any(values.unsorted_type_of(*values.lineage.sorted_by(order)) for each in query.modifiers for order in each.orders):
             _nest(values, query, "")  # so that its keys can be expressions
@@ -149,31 +149,14 @@ def _identity(values: Values, value: Any) -> Any:
     return {key: _identity(values, each) for key, each in value.items() if not key.startswith(("query_location", "alias", "is_written"))}
 
 
-def _knows_columns(values: Values, node: Node) -> bool:
-    """Reports whether the lineage has all columns of a query or a part of FROM, in their positions."""
-    lineage = values.lineage
-    if node.branches:
-        return "NAME" not in node.get("setop_type", "") and all(_knows_columns(values, each) for each in node.branches)
-    match node.type:
-        case "SELECT_NODE":
-            stars = [each for item in node.select_list for each in walk(item) if each.kind == "STAR" and values.tree.query_of(each) is node]
-            are_plain = not any(each[option] for each in stars for option in ("columns", "expr", "replace_list", "rename_list"))
-            return not stars or (are_plain and all(_knows_columns(values, each) for each in node.from_table.joined()[0]))
-        case "SUBQUERY":
-            return _knows_columns(values, node.query)
-        case "BASE_TABLE" if named := lineage.named_query(node):
-            return _knows_columns(values, named[0])
-    return bool(lineage.table_of(node)) or node.type == "EXPRESSION_LIST"
-
-
 def sort_values(values: Values) -> None:
     for node in values.tree.nodes:
         if node.modifiers:
             _sort_result(values, node)
         if "null_order" in node and not _is_of_query(values, node):
-            kind = values.unsorted_type_of(node.expression)
-            is_result = values.tree.parent(values.tree.parent(node)).function in _RETURNS_ITS_ORDER
-            if kind and (kind.name == "interval" or not is_result):
+            call = values.tree.parent(values.tree.parent(node))
+            kind = None if call.get("distinct") else values.unsorted_type_of(node.expression)  # its keys must be among its arguments
+            if kind and (kind.name == "interval" or call.function not in _RETURNS_ITS_ORDER):
                 values.swap(node, node.expression, key_of(kind, node.expression))
         for partition in node.partitions:
             if kind := values.merging_type_of(partition):
@@ -191,7 +174,7 @@ def _sort_result(values: Values, query: Node) -> None:
     outputs = lineage.outputs(query)
     for modifier in query.modifiers:
         is_by_all = any(order.expression.kind == "STAR" for order in modifier.orders)
-        if is_by_all and any(values.unsorted_type_of(*each.sources) for each in outputs) and _knows_columns(values, query):
+        if is_by_all and any(values.unsorted_type_of(*each.sources) for each in outputs) and values.lineage.knows_columns(query):
             values.tree.will_change(modifier)
             modifier["orders"] = [modifier.orders[0].but(expression=expression(str(at + 1))) for at in range(len(outputs))]
         places = [(order, order.expression, values.unsorted_type_of) for order in modifier.orders]
@@ -210,7 +193,7 @@ def _meant(values: Values, query: Node, key: Node) -> Node | None:
         return None
     if at is None:
         return key
-    if key.integer and not (0 <= at < len(outputs) and _knows_columns(values, query)):
+    if key.integer and not (0 <= at < len(outputs) and values.lineage.knows_columns(query)):
         return None
     source = outputs[at].sources[0]
     for item in query.select_list:

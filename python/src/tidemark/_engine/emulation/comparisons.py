@@ -7,11 +7,13 @@ from tidemark._client.quoting import quote_text
 from tidemark._engine.checks.texttypes import TextType, as_uuid
 from tidemark._engine.checks.warnings import ORDERING
 from tidemark._engine.errors import InvalidTextError
+from tidemark._engine.syntax.containers import ELEMENT
+from tidemark._engine.syntax.lineage import Source
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.parser import parse
 from tidemark._engine.syntax.tree import constant_text, expression, is_untyped
 
-from .values import Values, is_open, key_of
+from .values import Values, is_open, key_of, mark_texts
 
 _LIKES = {"~~": "$1 ILIKE $2", "!~~": "$1 NOT ILIKE $2", "like_escape": "$1 ILIKE $2 ESCAPE $3", "not_like_escape": "$1 NOT ILIKE $2 ESCAPE $3"}
 _AS_TEXT = "CAST($1 AS VARCHAR)"
@@ -36,6 +38,23 @@ def spell_out_choices(values: Values) -> None:
                 beats = (f"coalesce(${count + at} {operator} ${count + other}, true)" for other in range(at + 1, count + 1))
                 cases.append(f"WHEN ${at} IS NOT NULL AND {' AND '.join(beats)} THEN ${at}")
             tree.replace(node, f"CASE {' '.join(cases)} ELSE ${count} END", *operands, *keys)
+
+
+def unnest_subqueries(values: Values) -> None:
+    """DuckDB compares a value with the whole list in ANY (ARRAY(query)), and would not refuse that once both are text."""
+    for node in values.tree.nodes:
+        made = node.query.select_list[:1] if node.subquery_type == "ANY" else []
+        is_array = made and made[0].results and [each.kind for each in made[0].results[-1].arguments] == ["POSITIONAL_REFERENCE"]
+        if is_array and (values.type_of(node.child) or values.type_of(*made, path=(ELEMENT,))):
+            values.tree.will_change(node)
+            node["subquery"]["node"] = _selected_from(node.query, expression("unnest(v)"))
+
+
+def _selected_from(query: Node, value: Node) -> Node:
+    """Returns a query of one value, in which v is the only column of another query."""
+    rows = parse("SELECT 1 FROM (SELECT 1) AS compared(v)", is_verbose=True).query
+    rows.from_table["subquery"]["node"] = query
+    return rows.but(select_list=[value])
 
 
 def compare_values(values: Values) -> None:
@@ -74,12 +93,14 @@ def _compare(values: Values, places: Sequence[tuple[Node, Node]], is_ordering: b
             values.swap(holder, operand, key_of(kind, operand))
 
 
-def _respell_uuids(values: Values, kind: TextType, operands: list[Node]) -> None:
+def _respell_uuids(values: Values, kind: TextType, operands: Sequence[Source]) -> None:
     """The column stays as it is, so that its scan still gets the filter."""
     for origin, _ in list(values.origins(operands)):
         if not isinstance(origin, Node):
             continue
         text = values.parameters.get(origin.identifier.lower(), constant_text(origin))
+        if isinstance(text, list | tuple) and not all(each is None or re.fullmatch(kind.spelling, str(each)) for each in text):
+            values.tree.replace(origin, "CAST(CAST($1 AS UUID[]) AS VARCHAR[])", origin)
         if not isinstance(text, str) or re.fullmatch(kind.spelling, text):
             continue
         printed = as_uuid(text)
@@ -96,12 +117,18 @@ def _compare_with_rows(values: Values, node: Node) -> None:
     outputs = values.lineage.outputs(node.query)
     if len(outputs) != 1:
         return
-    own, theirs = values.unsorted_type_of(node.child), values.unsorted_type_of(*outputs[0].sources)
+    sources = outputs[0].sources
+    for call in (each for each in sources if isinstance(each, Node) and each.function == "unnest"):
+        mark_texts(call.arguments[0])
+    uuid = values.type_of(node.child) or values.type_of(*sources)
+    if uuid and uuid.name == "uuid":
+        _respell_uuids(values, uuid, [node.child, *sources])
+    own, theirs = values.unsorted_type_of(node.child), values.unsorted_type_of(*sources)
     kind = own or theirs
     if kind is None or (kind.labels and "THAN" not in node["comparison_type"]):
         return
     value = expression("v")
-    is_alike = values.type_of(node.child, *outputs[0].sources) is not None
+    is_alike = values.type_of(node.child, *sources) is not None
     if kind.name == "citext" and not is_alike:
         left, right = (expression(_AS_TEXT, each) for each in (node.child, value))
     elif kind.name == "interval" and not is_alike:
@@ -110,10 +137,8 @@ def _compare_with_rows(values: Values, node: Node) -> None:
         left, right = key_of(kind, node.child), key_of(kind, value)
     else:
         return
-    rows = parse("SELECT 1 FROM (SELECT 1) AS compared(v)", is_verbose=True).query
-    rows.from_table["subquery"]["node"] = node.query
     values.swap(node, node.child, left)
-    node["subquery"]["node"] = rows.but(select_list=[right])
+    node["subquery"]["node"] = _selected_from(node.query, right)
 
 
 def _call(values: Values, call: Node) -> None:
@@ -130,6 +155,9 @@ def _call(values: Values, call: Node) -> None:
         for operand in holder.arguments:
             if kind := values.merging_type_of(operand):
                 values.swap(holder, operand, key_of(kind, operand))
+    elif name == "string_agg" and call["distinct"] and not call.get("order_bys", Node()).orders:
+        if values.merging_type_of(operands[0]):  # PostgreSQL converts it to text first
+            values.swap(call, operands[0], expression(_AS_TEXT, operands[0]))
     elif len(operands) > 1 and (name in (*_LIKES, "strpos", "replace", "split_part", "translate") or name.startswith("regexp_")):
         kind = values.type_of(operands[0])
         if kind and kind.name == "citext":

@@ -1,6 +1,6 @@
 """Rewrites a query for its emulated types. Every interface and every view runs the result, which is plain SQL of DuckDB."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from tidemark._engine.checks.hidden import unnamed
@@ -13,10 +13,11 @@ from tidemark._engine.syntax.statement import Statement
 from tidemark._engine.syntax.tree import Tree
 
 from .clauses import group_values, merge_equal_rows, sort_values, spell_out_joins
-from .comparisons import compare_values, spell_out_choices
+from .comparisons import compare_values, spell_out_choices, unnest_subqueries
 from .intervals import compute_intervals
+from .lists import compare_elements, sort_distinct_elements
 from .padding import handle_padding
-from .values import Values
+from .values import Values, mark_selected_texts
 
 
 def emulate_types(
@@ -38,10 +39,14 @@ def emulate_types(
     columns = {name: _shown(table, tree.statement) for name, table in tables.items()}
     values = Values(lambda: Lineage(tree, columns, search_path, frames), types, parameters or {})
     kinds = types.values()
-    steps = [compute_intervals] if any(each.name == "interval" for each in kinds) else []
-    if not all(each.keeps_order for each in kinds):  # the first three leave comparisons and orders for the others
-        steps += [spell_out_choices, spell_out_joins, merge_equal_rows, sort_values]
-    steps.append(compare_values)
+    steps: list[Callable[[Values], None]] = [unnest_subqueries]
+    if any(each.ignores_case for each in kinds):
+        steps.append(mark_selected_texts)
+    if any(each.name == "interval" for each in kinds):
+        steps.append(compute_intervals)
+    if not all(each.keeps_order for each in kinds):  # the first ones leave comparisons and orders for the others
+        steps += [spell_out_choices, spell_out_joins, merge_equal_rows, sort_distinct_elements, sort_values]
+    steps += [compare_values, compare_elements]
     if not all(each.keeps_equality for each in kinds):
         steps.append(group_values)
     if any(each.padded for each in kinds):
@@ -68,7 +73,7 @@ def emulated(statement: Statement, tables: Mapping[str, TypedTable]) -> Statemen
 
 def refusals(found: Iterable[TextType]) -> list[str]:
     """Takes the types that a rewritten query still compares as text. The others get only a warning."""
-    return sorted(each.warning() for each in found if each.emulated and not each.padded and not each.is_list)
+    return sorted(each.warning() for each in found if each.emulated and not each.padded)
 
 
 def refuse_text_comparisons(found: Iterable[TextType]) -> None:

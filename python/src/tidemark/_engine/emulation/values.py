@@ -1,12 +1,13 @@
 """Finds the expressions of a query that have an emulated type, and makes the keys by which those compare."""
 
 import json
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from tidemark._client.quoting import quote_text
-from tidemark._engine.checks.texttypes import TextType
+from tidemark._engine.checks.texttypes import TextType, is_empty_list, tracer_for
 from tidemark._engine.errors import InvalidTextError
+from tidemark._engine.syntax.containers import ELEMENT, Path
 from tidemark._engine.syntax.lineage import Lineage, Source, Stored
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.tree import Tree, constant_text, expression, is_untyped
@@ -16,9 +17,6 @@ UNKNOWN_LABEL = "cannot order an enum by its unknown label "
 
 IS_TEXT = "is_text"
 """Is the field of a constant that a client has declared as text. DuckDB ignores it."""
-
-_MAKES_LIST = {"list", "array_agg", "list_value", "ARRAY_CONSTRUCTOR"}
-_TAKES_ELEMENT = {"unnest", "ARRAY_EXTRACT"}
 
 
 class Values:
@@ -30,39 +28,27 @@ class Values:
         self.lineage = make_lineage()
         self.tree: Tree = self.lineage.tree
         self.types = types
+        self._tracer = tracer_for(self.lineage, types)
         self.parameters = parameters
 
     def refresh(self) -> None:
         """Must follow a change of the columns or sources of a query."""
         self.tree.find_nodes()
         self.lineage = self._make_lineage()
+        self._tracer = tracer_for(self.lineage, self.types)
 
-    def origins(self, sources: Iterable[Source]) -> Iterator[tuple[Source, TextType | None]]:
-        """Is `Lineage.origins`, and has a type beside each stored column that gives single values to the sources."""
-        pending = [(each, 0) for each in sources]  # with the number of lists around the value
-        seen = set()
-        while pending:
-            source, depth = pending.pop()
-            if id(source) in seen:
-                continue
-            seen.add(id(source))
-            if isinstance(source, Stored):
-                kind = self.types.get(source)
-                yield source, kind if kind and kind.is_list == depth else None
-                continue
-            name = source.function or source.type
-            depth += (name in _TAKES_ELEMENT) - (name in _MAKES_LIST)
-            earlier = self.lineage.passed(source) if depth >= 0 and name != "row" else []
-            pending += [(each, depth) for each in earlier]
-            if not earlier:
-                yield source, None
+    def origins(self, sources: Iterable[Source], path: Path = ()) -> Iterator[tuple[Source, TextType | None]]:
+        """Is `Tracer.trace`, and has a type beside each stored column that gives single values to that part of the sources."""
+        for origin, rest in self._tracer.trace(sources, path):
+            kind = self.types.get(origin) if isinstance(origin, Stored) else None
+            yield origin, kind if kind and rest == (ELEMENT,) * kind.is_list else None
 
-    def type_of(self, *sources: Source) -> TextType | None:
+    def type_of(self, *sources: Source, path: Path = ()) -> TextType | None:
         """Returns the emulated type that all values have, apart from the constants that take their type from them."""
-        origins = list(self.origins(sources))
+        origins = list(self.origins(sources, path))
         kinds = [kind for origin, kind in origins if not is_open(origin)]
         first = kinds[0] if kinds else None
-        if first and first.emulated and all(each and first.is_same_type(each) for each in kinds):
+        if first and first.emulated and not first.lacks_labels and all(each and first.is_same_type(each) for each in kinds):
             return first if first.fits(origin for origin, _ in origins) else None
         return None
 
@@ -92,7 +78,35 @@ def _swap(within: Any, operand: Node, other: Node) -> None:
 
 def is_open(value: Source) -> bool:
     """Reports whether a value takes its type from its place."""
-    return isinstance(value, Node) and ((value.text is not None and IS_TEXT not in value) or is_untyped(value) or value.function == "error")
+    if not isinstance(value, Node):
+        return False
+    if value.text is not None or value.kind == "PARAMETER":
+        return IS_TEXT not in value
+    return is_untyped(value) or value.function == "error" or is_empty_list(value)
+
+
+def mark_texts(array: Node) -> None:
+    """In PostgreSQL, ARRAY['a', 'b'] is a text[] wherever it stands. Only '{a,b}' and a parameter take the type of their place."""
+    if array.type == "ARRAY_CONSTRUCTOR":
+        _mark_if_open(array.arguments)
+
+
+def mark_selected_texts(values: Values) -> None:
+    """A column of a subquery or of VALUES that has only constants is text too. In a UNION, it takes the type of the other queries."""
+    tree = values.tree
+    for query in tree.nodes:
+        if query.type == "SELECT_NODE" and not tree.parent(query).branches:
+            for item in query.select_list:
+                _mark_if_open([item])
+        elif query.type == "EXPRESSION_LIST":
+            for column in zip(*query["values"], strict=False):
+                _mark_if_open(column)
+
+
+def _mark_if_open(peers: Sequence[Node]) -> None:
+    if all(map(is_open, peers)):
+        for each in peers:
+            each[IS_TEXT] = True
 
 
 def key_of(kind: TextType, value: Node) -> Node:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from .node import Node
+from .node import Node, walk
 from .tree import Tree
 
 # These return values of their first argument, or of all, unchanged. A list or row counts as its elements.
@@ -93,11 +93,28 @@ class Lineage:
                 right = [] if node.join_type in ("SEMI", "ANTI") else self.outputs(node.right)
                 shared = self.shared_names(node)
                 return self.outputs(node.left) + [each for each in right if each.name not in shared]
+            case "PIVOT":  # has some of these, and others
+                return self.outputs(node["source"])
             case "TABLE_FUNCTION":
                 return [Output(node.call.function, [node.call])]
             case "EXPRESSION_LIST":
                 return [Output(f"col{at}", list(each)) for at, each in enumerate(zip(*node["values"], strict=False))]
         return []
+
+    def knows_columns(self, node: Node) -> bool:
+        """Reports whether `outputs` has all columns of a query or a part of FROM, in their positions."""
+        if node.branches:
+            return "NAME" not in node.get("setop_type", "") and all(map(self.knows_columns, node.branches))
+        match node.type:
+            case "SELECT_NODE":
+                stars = [each for item in node.select_list for each in walk(item) if each.kind == "STAR" and self.tree.query_of(each) is node]
+                are_plain = not any(each[option] for each in stars for option in ("columns", "expr", "replace_list", "rename_list"))
+                return not stars or (are_plain and all(map(self.knows_columns, node.from_table.joined()[0])))
+            case "SUBQUERY":
+                return self.knows_columns(node.query)
+            case "BASE_TABLE" if named := self.named_query(node):
+                return self.knows_columns(named[0])
+        return bool(self.table_of(node)) or node.type == "EXPRESSION_LIST"
 
     def shared_names(self, join: Node) -> set[str]:
         """Returns the columns that USING or NATURAL compares."""
@@ -116,14 +133,20 @@ class Lineage:
         qualified = {(each["table"].lower(), each["column"].lower()) for each in item["qualified_exclude_list"]}
         left_out = {id(each) for part in query.from_table.joined()[0] if qualified for each in self.outputs(part) if (alias_of(part), each.name) in qualified}
         columns = (each for part in parts for each in self.outputs(part) if each.name not in excluded and id(each) not in left_out)
-        return [Output(each.name, replaced.get(each.name, each.sources)) for each in columns]
+        renamed = {each["key"]["column"].lower(): each["value"].lower() for each in item.get("rename_list", ())}
+        return [Output(renamed.get(each.name, each.name), replaced.get(each.name, each.sources)) for each in columns]
 
-    def referred(self, reference: Node) -> list[Source]:
-        """Resolves the name of a column. One of FROM comes before an alias, and both come before those of an outer query."""
-        *qualifiers, name = map(str.lower, reference.column_names)
+    def referred(self, reference: Node, names: Sequence[str] = ()) -> list[Source]:
+        """Resolves the name of a column, or other names in its place.
+
+        One of FROM comes before an alias, and both come before those of an outer query.
+        """
+        *qualifiers, name = map(str.lower, names or reference.column_names)
         path = {id(reference)}
         for outer in self.tree.ancestors(reference):
             path.add(id(outer))
+            if outer.type == "PIVOT" and id(outer["source"]) not in path:
+                return [source for each in self.outputs(outer["source"]) if each.name == name for source in each.sources]
             if outer.type != "SELECT_NODE" or any(id(query) in path for _, query, _ in outer.named_queries):
                 continue
             items = [each for each in outer.from_table.joined()[0] if id(each) not in path]

@@ -44,6 +44,11 @@ def constant(text: str | None, kind: str) -> str:
     return quote_text(_time(text, kind) if kind in _TIMES else text) + cast
 
 
+def untyped_array(text: str) -> str:
+    """Takes an array in braces. Returns a list whose elements take the type of their place."""
+    return f"[{', '.join(constant(each, '') for each in elements(text))}]"
+
+
 def elements(array: str) -> list[str | None]:
     """Reads an array in braces."""
     if re.match(r"\s*\{\s*\{", array):

@@ -5,12 +5,13 @@ import re
 import pyarrow as pa
 
 from tidemark._engine.checks.constants import count_decimals
+from tidemark._engine.emulation.values import mark_texts
 from tidemark._engine.syntax.lineage import Stored
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.tree import TEXT, UNTYPED, Tree, is_untyped, type_of_cast
 from tidemark._engine.types import MAX_DIGITS
 
-from .constants import BYTES, CONVERTED, HEX_BYTES, constant, elements, exact_number
+from .constants import BYTES, CONVERTED, HEX_BYTES, constant, elements, exact_number, untyped_array
 from .numbers import DECIMAL, WHOLE_NUMBERS
 from .session import Session
 
@@ -32,6 +33,21 @@ def read_arrays_and_bytes(tree: Tree, session: Session) -> None:
                 tree.replace(node.child, constant(text, f"{kind if kind in CONVERTED else 'VARCHAR'}[]"))
             elif not brackets and kind in BYTES and HEX_BYTES.fullmatch(text):
                 tree.replace(node, constant(text, kind))
+        elif node.function in ("@>", "<@", "&&") or node.operator in ("=", "<>"):
+            _beside_array(tree, session, node.arguments or [node.left, node.right])
+
+
+def _beside_array(tree: Tree, session: Session, operands: list[Node]) -> None:
+    """Reads a constant in braces that is compared with a stored array of text. Its elements stay without a type."""
+    for one, other in zip(operands, reversed(operands), strict=True):
+        if not one.text or not one.text.startswith("{") or not other.column:
+            continue
+        sources = session.lineage(tree).referred(other)
+        if len(sources) != 1 or not isinstance(column := sources[0], Stored):
+            continue
+        kind = session.described()[column.table].schema.field(column.column).type
+        if pa.types.is_list(kind) and pa.types.is_string(kind.value_type):
+            tree.replace(one, untyped_array(one.text))
 
 
 def _in_array(tree: Tree, session: Session, node: Node) -> None:
@@ -40,6 +56,7 @@ def _in_array(tree: Tree, session: Session, node: Node) -> None:
     if call.function != "unnest" or tree.index(call) is not None:  # the parser adds this call
         return
     (array,) = call.arguments
+    mark_texts(array)
     items, operands = _constants_of(array)
     if array.kind == "PARAMETER":
         session.arrays.add(array.identifier)

@@ -8,7 +8,7 @@ from tidemark._engine.emulation.values import IS_TEXT
 from tidemark._engine.errors import ParseError
 from tidemark._engine.syntax.tree import Tree
 
-from .constants import constant
+from .constants import constant, elements, untyped_array
 
 NUMBERED = "parameters are written $1, $2 and so on"
 _VARCHAR = 1043  # its OID
@@ -34,6 +34,9 @@ class Parameters:
         if not re.fullmatch("[0-9]+", identifier):
             return None
         parameter = self._given[int(identifier) - 1]
+        is_open_array = parameter.get("is_inferred") and parameter["type"] == "VARCHAR[]" and parameter["text"]
+        if is_open_array and any(each is not None for each in elements(parameter["text"])):  # it may be of any type that is stored as text
+            return untyped_array(parameter["text"])
         if "text" in parameter:
             return constant(parameter["text"], parameter["type"])
         if parameter["type"]:

@@ -460,7 +460,7 @@ def review_comparisons(session: Session, program: Program, tables: Mapping[str, 
 
 def _check_labels(misread: set[TextType]) -> None:
     for kind in misread:
-        if kind.name == "enum" and not kind.labels and not kind.is_list:
+        if kind.lacks_labels and not kind.emulated:
             raise InvalidError(f'the order of the enum in column "{kind.column}" is not known; if its capture is new to this release, try again in a minute')
 
 

@@ -8,7 +8,7 @@ import pyarrow as pa
 from tidemark._client.connection import Document
 from tidemark._engine.checks.collations import collated_origins
 from tidemark._engine.checks.hidden import exclude_from_stars, unnamed
-from tidemark._engine.checks.texttypes import text_types
+from tidemark._engine.checks.texttypes import text_types, tracer_for
 from tidemark._engine.syntax.lineage import Lineage, Source, Stored
 from tidemark._engine.syntax.node import Node
 from tidemark._engine.syntax.parser import parse
@@ -115,7 +115,7 @@ def describe_columns(lineage: Lineage, tables: Mapping[str, Table], names: list[
     for at, (name, kind) in enumerate(zip(names, types, strict=True)):
         own = outputs[at : at + 1] if len(outputs) == len(names) else [each for each in outputs if each.name == name.lower()]
         sources = [each for output in own for each in output.sources]
-        found = lineage.origins(sources)
+        found = tracer_for(lineage, declared).origins(sources)
         stored = [each for each in found if isinstance(each, Stored) and (each not in declared or declared[each].fits(found))]
         stored = stored or collated_origins(lineage, declared, sources)
         if stored and kind.startswith("VARCHAR"):
