@@ -131,7 +131,7 @@ USES = [
         "@ = any (array[#])", "@ <> all (array[#])", "@ > all (array[#])", "# = any (array[@])", "array[@] = array[#]",
         "array[@] < (select array[@] from s.t where id = 3)", "array[@] && (select array_agg(@) from s.t where id = 3)", "array_position(array[@], #) = 1",
         "(array_remove(array[@], #))[1] is null", "(array[@] || array[@])[2] >= #", "(array_cat(array[@], array[@]))[1:1] = array[@]", "(@, id) in ((#, 1), (#, 3), (#, 5))",
-        "(@, n) in (select @, n from s.t where id = 3)", "@ is distinct from #", "@ between symmetric # and #", "coalesce(@, #) = #", "nullif(@, #) is null",
+        "(@, n) in (select @, n from s.t where id = 3)", "@ is distinct from #", "@ not between # and #", "coalesce(@, #) = #", "nullif(@, #) is null",
         "case when id > 1 then @ end <= #", "greatest(@, #) = #", "@ in (values (#))", "(select x from unnest(array[@]) v(x)) >= #", "@ < (select max(@) from s.t)",
         "@ >= all (array(select @ from s.t where id < 4))", "exists (select 1 from s.t o where o.@ = # and o.n = 1)", "concat(@, '') = #", "to_json(@) is not null",
     )),
@@ -171,6 +171,8 @@ ORDINARY = [
     "select json_build_object('u', u, 'e', email) ->> 'u', to_json(t) ->> 'email', row_to_json(t) ->> 'u', us::text from s.t t order by id",
     "select json_agg(u order by id) ->> 0, json_agg(distinct u) ->> 1, string_agg(email, ',' order by id), (array_agg(distinct u order by u desc))[2], count(waited) from s.t",
     "select array_to_string(array_remove(us, 'low'), ','), array_to_string(array_append(us, 'low'), ','), array_upper(us, 1) from s.lists where id < 3 order by id",
+    "select left(email, 2), substring(email, 2, 2), char_length(email), regexp_replace(email, '@.*', ''), (string_to_array(email, '@'))[1] from s.t order by id",
+    "select md5(coalesce(cast(u as text), '') || coalesce(cast(waited as text), '')), to_json(u)::text, jsonb_build_object('a', email) ->> 'a', quote_literal(u) from s.t order by id",
     "select string_agg(distinct email, ',') is not null, bool_or(u = 'low') from s.t",
     "select lag(u) over (order by id), first_value(email) over (order by u, id), to_char(id, 'FM00'), date_trunc('hour', waited)::text from s.t where id < 6 order by id",
 ]
@@ -296,6 +298,9 @@ class Emulated(unittest.TestCase):
             by_urgency = self.theirs.execute("select id from s.t order by u, id").fetchall()
             db.sql("create view first as select * from shop.s_t; create view second as select id, u as v from first")
             self.assertEqual(db.sql("select id from second order by v, id").fetchall(), by_urgency)
+            db.sql('create view renamed (k, "V") as select id, u, email from first')
+            self.assertEqual(db.sql("select k from renamed order by v, k").fetchall(), by_urgency)
+            self.assertEqual(db.sql("select k from renamed where email = 'CY@Y.ORG'").fetchall(), [(5,)])
             self.assertEqual(db.sql("select id from frame order by u, id", frame=db.table("shop.s_t")).fetchall(), by_urgency)
             db.sql(f"copy (select id from shop.s_t where id > ? order by u, id) to '{directory}/ids.csv'", [0])
             self.assertEqual(db.sql(f"from '{directory}/ids.csv'").fetchall(), by_urgency)
@@ -306,6 +311,13 @@ class Emulated(unittest.TestCase):
                 self.assertRaisesRegex(tidemark.Error, "compared as text", db.sql, query)
             db.sql("drop view second; create temp table second as select 'b' as v union all select 'a'")
             self.assertEqual(db.sql("from second order by v").fetchall(), [("a",), ("b",)])
+
+    def test_an_own_table_is_changed_by_captured_values(self) -> None:
+        with tidemark.connect(self.server.flight) as db:
+            db.sql("create temp table own as select id, 0 as n from shop.s_t")
+            db.sql("update own set n = 1 from shop.s_t t where t.id = own.id and t.u > 'low'")
+            db.sql("delete from own where id in (select id from shop.s_t where email = 'ANA@X.ORG')")
+            self.assertEqual(db.sql("select id from own where n = 1 order by id").fetchall(), [(2,), (5,)])
 
     def test_an_enum_with_too_many_labels_is_not_ordered(self) -> None:
         labels = ", ".join(f"'{number:060}'" for number in range(600, 0, -1))

@@ -72,7 +72,7 @@ def for_columns(
         messages += [key.warning for key in keys if not key.can_check]
         collations.keys = [*collations.keys, *(key for key in keys if key.warning not in messages)]
         if tree.is_changed:
-            parts[at] = tree.text()
+            parts[at] = _text_within(statement, tree)
             text = "".join(each if isinstance(each, str) else each.statement.text for each in parts)
         if tree.statement.computes_names():
             unseen.append(tree.statement)
@@ -109,6 +109,12 @@ def _divided(statement: Statement) -> list[Tree | str]:
             parts += [numbered.text[done:start], tree]
             done = end
     return [*parts, numbered.text[done:]] if parts else [statement.text]
+
+
+def _text_within(statement: Statement, query: Tree) -> str:
+    """The FROM of an UPDATE or DELETE is parsed as a query, but cannot be printed as one."""
+    is_from_clause = statement.keyword(0) in ("update", "delete") and query.statement.keyword(0) == "from"
+    return query.text().removeprefix("SELECT * ") if is_from_clause else query.text()
 
 
 def _tree_of(query: Statement) -> Tree | None:

@@ -27,7 +27,7 @@ _GROUPING = {"mode", "histogram", "approx_count_distinct", "entropy", "hash", "l
 # These take values of any type, and only count, print or move them.
 _NEVER_COMPARING = re.compile(
     r"(list_)?count|len|(char_|character_)?length|cardinality|array_(length|lower|upper)|generate_subscripts|(pg_)?typeof|struct_update"
-    r"|\|\||concat(_ws)?|format|printf|quote_literal|repeat|contains|md5_number_\w+|(list_)?string_agg|group_concat|listagg|array_to_string"
+    r"|\|\||concat(_ws)?|format|printf|quote_(ident|literal)|repeat|contains|md5_number_\w+|(list_)?string_agg|group_concat|listagg|array_to_string"
     r"|(row_|array_)?to_json|json(_\w+)?"
 )
 _MATCHING = re.compile(r"!?~~|(not_)?like_escape|regexp_.*|strpos|replace|split_part|translate")  # citext has its own

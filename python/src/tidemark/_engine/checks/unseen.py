@@ -44,9 +44,10 @@ def describe_own_views(definitions: Sequence[Statement], tables: MutableMapping[
         query = definition.final_query
         table = None
         head = Statement(definition.text.removesuffix(query.text) if query else "")
-        if kind == "view" and query and {"(", "."}.isdisjoint(head.words) and parse(query.text).query:
+        if kind == "view" and query and "." not in head.words and parse(query.text).query:
+            aliases = head.words[head.words.index("(") + 1 : -2 : 2] if "(" in head.words else []
             with suppress(InvalidError):  # too large
-                table = _described(expanded(query, views, tables, path), tables, path)
+                table = _described(expanded(query, views, tables, path), aliases, tables, path)
         if table is not None:
             tables.setdefault(f"default.{name}", replace(table, name=f"default.{name}"))
         elif "from" in definition.words or has_query(definition):
@@ -54,7 +55,7 @@ def describe_own_views(definitions: Sequence[Statement], tables: MutableMapping[
     return unseen
 
 
-def _described(query: Statement, tables: Mapping[str, Description], path: Sequence[str]) -> Description | None:
+def _described(query: Statement, aliases: Sequence[str], tables: Mapping[str, Description], path: Sequence[str]) -> Description | None:
     """Returns None unless it knows all columns of the result."""
     lineage = Lineage(Tree(query, parse(query.text, is_verbose=True)), {name: table.schema.names for name, table in tables.items()}, path)
     if not tables or not lineage.knows_columns(lineage.tree.query):
@@ -63,7 +64,7 @@ def _described(query: Statement, tables: Mapping[str, Description], path: Sequen
     tracer = tracer_for(lineage, types)
     fields, told = [], {}
     for at, output in enumerate(lineage.outputs(lineage.tree.query)):
-        name = output.name or f"#{at + 1}"
+        name = aliases[at] if at < len(aliases) else output.name or f"#{at + 1}"
         origins = tracer.origins(output.sources)
         typed = [each for each in origins if isinstance(each, Stored) and each in types and types[each].fits(origins)]
         elements = list(tracer.trace(output.sources, (ELEMENT,)))
