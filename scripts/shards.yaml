@@ -621,7 +621,7 @@ shards:
         env: RUNS=1
         nightly: RUNS=3
 
-  - name: sql-dbt
+  - name: sql-dbt-adapter
     about: plain views, the adapter for dbt, and its tutorial
     needs: [micromamba]
     peers: [dbt]
