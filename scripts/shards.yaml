@@ -683,11 +683,17 @@ shards:
       - tests: [interop/manual, interop/docsteps]
         except: [interop/manual/dbt_test.go, interop/manual/dbt_incremental_test.go, interop/manual/dbt_snapshots_test.go]
 
-  - name: soak
+  - name: soak-node
     about: memory, metadata and the store level off under constant writes
     steps:
       - tests: [interop/soak]
         nightly: MEMORY_ROUNDS=10
+
+  - name: soak-cluster
+    about: three nodes with S3, Java's clients, ingestions, lakes, views and statements keep their rows and levels through many retentions and kills
+    steps:
+      - tests: [interop/cluster/soak_test.go]
+        nightly: SOAK_ROUNDS=400
 
   - name: compat-data
     about: the last release is built and run, and at night every release
