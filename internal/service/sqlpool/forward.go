@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
@@ -66,6 +68,17 @@ func (p *Pool) forward(ctx context.Context, r request, handle replyFunc) error {
 	})
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
+	}
+	return withErrTimeout(err)
+}
+
+// withErrTimeout restores [ErrTimeout] in the error of a node with a shorter limit, of which only the text arrives.
+func withErrTimeout(err error) error {
+	if err == nil || tableservice.KindOf(err) != tableservice.TimedOut {
+		return err
+	}
+	if start, isTimeout := strings.CutSuffix(tableservice.Message(err), ErrTimeout.Error()); isTimeout {
+		return fmt.Errorf("%s%w", start, ErrTimeout)
 	}
 	return err
 }

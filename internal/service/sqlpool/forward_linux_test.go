@@ -3,6 +3,7 @@ package sqlpool
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -46,4 +47,14 @@ func TestAPoolIsAvailableAgainOnceAWorkerStarts(t *testing.T) {
 	t.Setenv("FAKE_PROBE", "")
 	require.NoError(t, f.tryWorker(t.Context()))
 	require.True(t, f.IsAvailable())
+}
+
+func TestTheTimeoutOfAnotherNodeIsKnownAsOne(t *testing.T) {
+	text := timeoutError(time.Second).Error()
+	f := newFixture(t, Options{Off: true, Forward: func(context.Context, []byte, func([]byte) error) error {
+		return tableservice.Errorf(tableservice.TimedOut, "%s", text)
+	}})
+	_, err := f.try("alice", "pid")
+	require.ErrorIs(t, err, ErrTimeout)
+	require.EqualError(t, err, text)
 }
