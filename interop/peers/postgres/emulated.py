@@ -350,9 +350,11 @@ class Emulated(unittest.TestCase):
         def unordered(rows: list[Any]) -> list[Any]:
             return sorted(rows, key=str)
 
-        for kind in "view", "materialized view":
-            self.compare(self.through_view(kind, self.by_command), QUERIES, unordered)
-            self.compare(self.through_view(kind, self.by_session), QUERIES[::4] + NUMBERS, unordered)
+        # For any type, a materialized view refuses an array that is made without ORDER BY.
+        storable = [query for query in QUERIES if "array_agg(distinct" not in query and "array(select" not in query]
+        for kind, queries in ("view", QUERIES), ("materialized view", storable):
+            self.compare(self.through_view(kind, self.by_command), queries, unordered)
+            self.compare(self.through_view(kind, self.by_session), queries[::4] + NUMBERS, unordered)
 
     def test_parameters(self) -> None:
         for condition, value in ("u > @", "low"), ("email = @", "ANA@X.ORG"), ("waited < @", "3 hours"), ("ref = @", f"{UUID}1"), ("code = @", "NO"):
