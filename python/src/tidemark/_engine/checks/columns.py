@@ -61,7 +61,8 @@ def for_columns(
                 tree = _tree_of(expanded(tree.statement, views, described, path)) or tree
             except InvalidError:  # too large
                 unseen += [view.statement for view in views.values()]
-        exclude_from_stars(Lineage(tree, columns, path, frames), hidden)
+        plain_frames = dict.fromkeys(frames, "")  # a statement needs all columns of the rows that it changes
+        exclude_from_stars(Lineage(tree, columns, path, plain_frames), hidden)
         emulate_types(tree, described, path, values, frames)
         lineage = Lineage(tree, columns, path, frames)
         misread = TextComparisons(lineage, types, values).misread_types()
