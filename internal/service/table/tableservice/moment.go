@@ -83,18 +83,23 @@ func countBuckets(t *meta.Table, limit int) (count int) {
 	return count
 }
 
-// needsMoment reports whether a query of some full names reads several buckets, and all nodes can read those at a moment.
+// needsMoment reports whether a query of some full names may read several buckets, and all nodes can read those at a moment.
 func needsMoment(view *meta.State, names []string) bool {
 	if view.Level() < meta.LevelRelease0120 { // a node of release 0.11.0 refuses at_commit
 		return false
 	}
-	parts := 0
+	var buckets int
 	for _, name := range names {
-		if t, exists := view.Table(name); exists {
-			parts += max(countBuckets(t, 1), 1) // a table without a bucket may get one
+		t, exists := view.Table(name)
+		if !exists {
+			continue
 		}
+		if t.Partitioned { // it may get further buckets during the query
+			return true
+		}
+		buckets += int(t.Buckets)
 	}
-	return parts > 1
+	return buckets > 1
 }
 
 // momentOf takes full names, and checks no rights. It leaves out topics, and returns nothing for a single bucket, which needs no offset.

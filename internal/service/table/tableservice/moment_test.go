@@ -271,6 +271,28 @@ func TestAQueryOfOneTableHasNoRowWithoutTheEarlierOnes(t *testing.T) {
 	}
 }
 
+func TestAQueryOfOneBucketMissesNoEarlierRowOfANewPartition(t *testing.T) {
+	for _, options := range []protocol.Options{logByDay, keyedByDay} {
+		run(t, options, func(t *testing.T, r *rig) {
+			w := r.tableWriter()
+			r.write(w, "[1,0]")
+			then := r.now()
+			p, err := r.Plans.Plan(r.ctx, "t", flightrpc.Selection{})
+			require.NoError(t, err)
+			r.write(w, "[2,1]", "[1,2]")
+			require.NoError(t, r.Plans.PinAtOneMoment(r.ctx, p))
+			require.ElementsMatch(t, []string{"[1,0]", "[2,1]", "[1,2]"}, r.rowsOfPlan(p))
+			require.Equal(t, []string{"[1,0]"}, r.rowsOf(then))
+
+			p, err = r.Plans.Plan(r.ctx, "t", flightrpc.Selection{Filter: "day = 1"})
+			require.NoError(t, err)
+			rounds := r.Plans.seen.rounds
+			require.NoError(t, r.Plans.PinAtOneMoment(r.ctx, p))
+			require.Equal(t, rounds, r.Plans.seen.rounds, "a query of one partition needs no moment")
+		})
+	}
+}
+
 func TestAQueryAsksBucketsAgainOnlyIfTheyHaveGrownSinceTheLastOne(t *testing.T) {
 	for _, options := range []protocol.Options{logByDay, keyedByDay} {
 		run(t, options, func(t *testing.T, r *rig) {

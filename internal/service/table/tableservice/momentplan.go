@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
 )
 
@@ -19,7 +20,7 @@ func (s *Plans) PinAtOneMoment(ctx context.Context, p *Plan) error {
 		return err
 	}
 	deadline := time.Now().Add(loadGapWait)
-	for round := 1; len(p.ends) > 1; round++ {
+	for round := 1; p.needsMoment(); round++ {
 		if s.seen.hadBefore(p.began, p.ends) {
 			p.readToEnds()
 			return nil
@@ -46,6 +47,20 @@ func (s *Plans) PinAtOneMoment(ctx context.Context, p *Plan) error {
 		break
 	}
 	return nil
+}
+
+// needsMoment reports whether a pinned plan reads several buckets, or could if the table got a partition.
+func (p *Plan) needsMoment() bool {
+	if len(p.ends) != 1 {
+		return len(p.ends) > 1
+	}
+	schema := p.Table.Schema()
+	var columns []string
+	for _, text := range p.Table.Options.PartitionBy {
+		columns = append(columns, routing.ParsePartitionField(text, schema).Column)
+	}
+	values, isListed := p.filter.predicateOrNil().Keys(schema, columns)
+	return !isListed || len(values) > 1
 }
 
 // readToTime makes the tickets of a pinned plan leave out what was committed from a time on, but nothing below some earlier ends.
