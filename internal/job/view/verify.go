@@ -32,7 +32,7 @@ type comparison struct {
 	lacksRows bool
 }
 
-// isSpoiltByExpiry also covers a changelog that was trimmed, and a partition that was removed, during a try.
+// isSpoiltByExpiry also covers a changelog that was trimmed, and a partition or an old table that was removed, during a try.
 func isSpoiltByExpiry(result *comparison, err error) bool {
 	if err == nil {
 		return result.lacksRows
@@ -169,7 +169,7 @@ func (v *Verifier) compare(ctx context.Context, t *tablecatalog.Table, d *defini
 	var read []position
 	for name, p := range c.Sources {
 		if sources[name], err = v.o.Catalog.ByID(p.Table); err != nil {
-			return nil, tableservice.Errorf(tableservice.Precondition, "the table %q of the view's last round is gone; see 'tidemark view describe %s --wait'", name, t.Name)
+			return nil, tableservice.Errorf(tableservice.Aborted, "the table %q of the view's last round is gone; see 'tidemark view describe %s --wait'", name, t.Name)
 		}
 		p = v.observer.remaining(p)
 		read = append(read, p)
