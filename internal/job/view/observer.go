@@ -220,6 +220,17 @@ func (ob *observer) remaining(p position) position {
 	return p
 }
 
+// hasLostPartition reports whether a partition of a moment is gone. A scan at that moment then fails, and DuckDB calls that invalid input.
+func (ob *observer) hasLostPartition(ctx context.Context, at moment) bool {
+	_ = ob.o.CatchUp(ctx) // an older state only leaves the failure unexplained
+	for _, p := range at {
+		if len(ob.remaining(p).Buckets) < len(p.Buckets) {
+			return true
+		}
+	}
+	return false
+}
+
 // hasReached reports whether a checkpoint reflects all that had happened to the sources when they were observed.
 func (ob *observer) hasReached(d *definition, c checkpoint, targets map[string]observed) bool {
 	if !c.IsFilled || c.Repairs != d.Repairs || c.Failing > 0 {

@@ -51,6 +51,9 @@ func (w *worker) round(ctx context.Context, s situation, next step, p *pace) err
 		case s.mayNeedFewerRows(next, err) && w.sliceRows > minSliceRows:
 			w.sliceRows /= 4
 			return err
+		case err != nil && w.observer.hasLostPartition(ctx, next.next.Sources): // a failure would stop the view, and end its hold on removed rows
+			p.hasMore = true
+			return nil
 		case err != nil:
 			return withRemedy(err, name, s)
 		case result.LacksRemoved:

@@ -166,19 +166,17 @@ func (v *Verifier) compare(ctx context.Context, t *tablecatalog.Table, d *defini
 		request = d.withText(request)
 	}
 	sources := map[string]*tablecatalog.Table{}
-	var read []position
+	read := moment{}
 	for name, p := range c.Sources {
 		if sources[name], err = v.o.Catalog.ByID(p.Table); err != nil {
 			return nil, tableservice.Errorf(tableservice.Aborted, "the table %q of the view's last round is gone; see 'tidemark view describe %s --wait'", name, t.Name)
 		}
-		p = v.observer.remaining(p)
-		read = append(read, p)
-		request.Sources[name] = inputOf(sources[name], nil, p, nil)
+		read[name] = v.observer.remaining(p)
+		request.Sources[name] = inputOf(sources[name], nil, read[name], nil)
 	}
 	var result comparison
 	if err := v.sql.run(ctx, request, &result.ViewVerification, &output{}); err != nil {
-		hasLostPartition := func(p position) bool { return len(v.observer.remaining(p).Buckets) < len(p.Buckets) }
-		if slices.ContainsFunc(read, hasLostPartition) { // DuckDB reports the failure of such a scan as invalid input
+		if v.observer.hasLostPartition(ctx, read) {
 			return nil, tableservice.Errorf(tableservice.Aborted, "a source has lost a partition during the verification: %s", tableservice.Message(err))
 		}
 		return nil, err
