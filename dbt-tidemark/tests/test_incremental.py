@@ -1,6 +1,7 @@
 """The tests of dbt-tests-adapter for incremental models, without those of predicates, and what those leave out."""
 
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from dbt.adapters.tidemark import staging
@@ -9,6 +10,7 @@ from dbt.tests.adapter.incremental.test_incremental_microbatch import BaseMicrob
 from dbt.tests.adapter.incremental.test_incremental_on_schema_change import BaseIncrementalOnSchemaChange
 from dbt.tests.adapter.incremental.test_incremental_unique_id import BaseIncrementalUniqueKey
 from dbt.tests.util import run_dbt, run_dbt_and_capture, write_file
+from dbt_common.exceptions import DbtDatabaseError
 from test_deployments import describe_tables, table_ids
 
 
@@ -103,6 +105,15 @@ class TestRowTTL:
         for config, wanted in ("unique_key='id'", 3_600_000), ("unique_key='id', row_ttl=0", None):
             visits.run(config, query, "--full-refresh")
             assert describe_tables(project, "visits")[0]["options"].get("row_ttl_ms") == wanted
+
+
+def test_only_a_node_that_does_not_know_keep_gets_the_replacement_without_it() -> None:
+    adapter = Mock()
+    adapter.execute.side_effect = [DbtDatabaseError('syntax error at or near "keep"'), None, DbtDatabaseError("the table is locked")]
+    staging.replace(adapter, Mock(), Mock())
+    with pytest.raises(DbtDatabaseError, match="locked"):
+        staging.replace(adapter, Mock(), Mock())
+    assert [" keep " in each.args[0] for each in adapter.execute.call_args_list] == [True, False, True]
 
 
 class TestLaterRuns:

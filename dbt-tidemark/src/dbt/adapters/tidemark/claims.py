@@ -69,7 +69,7 @@ class Claim:
 
     def replace_with(self, staged: BaseRelation, keeps_row_ttl: bool = True) -> None:
         self.check_held()
-        self._adapter.execute(staging.replace_statement(self.target, staged, keeps_row_ttl))
+        staging.replace(self._adapter, self.target, staged, keeps_row_ttl)
         for relation in self._unfinished:  # until then, the server refuses to append them to the newer table
             self._adapter.execute(staging.drop_statement(relation))
 

@@ -149,7 +149,7 @@ class TidemarkAdapter(PostgresAdapter):
             if keeps_equal and existing is not None and existing.is_table and self._are_equal(target, staged):
                 self._drop(staged)  # a replacement would make the materialized views that read the table start again
             else:
-                self.execute(staging.replace_statement(target, staged))
+                staging.replace(self, target, staged)
         except DbtRuntimeError:
             with suppress(DbtRuntimeError):  # the next run drops it
                 self._drop(staged)

@@ -6,8 +6,8 @@ The first eight digits say what the table is for. The others are random, so that
 import hashlib
 import secrets
 
-from dbt.adapters.base import BaseRelation
-from dbt_common.exceptions import DbtRuntimeError
+from dbt.adapters.base import BaseAdapter, BaseRelation
+from dbt_common.exceptions import DbtDatabaseError, DbtRuntimeError
 
 MAX_NAME = 120  # the server's limit
 _MARK = "__dbt_"
@@ -37,10 +37,16 @@ def committed_to(relation: BaseRelation) -> BaseRelation | None:
     return relation.incorporate(path={"identifier": name})
 
 
-def replace_statement(target: BaseRelation, staged: BaseRelation, keeps_row_ttl: bool = True) -> str:
+def replace(adapter: BaseAdapter, target: BaseRelation, staged: BaseRelation, keeps_row_ttl: bool = True) -> None:
     """A model keeps the settings that it got outside dbt, or its rows would stop expiring and its lake would go."""
     settings = "retention, lake, row_ttl" if keeps_row_ttl else "retention, lake"
-    return f"alter table {target} replace with {staged} keep ({settings})"
+    statement = f"alter table {target} replace with {staged}"
+    try:
+        adapter.execute(f"{statement} keep ({settings})")
+    except DbtDatabaseError as error:
+        if 'syntax error at or near "keep"' not in error.msg:
+            raise
+        adapter.execute(statement)  # a node of release 0.11.0 keeps no setting
 
 
 def drop_statement(relation: BaseRelation) -> str:
