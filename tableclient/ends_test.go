@@ -8,6 +8,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow/flight"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/tableclient"
@@ -15,7 +17,12 @@ import (
 )
 
 // GetFlightInfo ends bucket 0 at offset 7. Bucket 1, which the table's description lacks, ends at 9 in a ticket with ranges.
-func (*fakeServer) GetFlightInfo(context.Context, *flight.FlightDescriptor) (*flight.FlightInfo, error) {
+func (s *fakeServer) GetFlightInfo(context.Context, *flight.FlightDescriptor) (*flight.FlightInfo, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.planErr != nil {
+		return nil, s.planErr
+	}
 	info := &flight.FlightInfo{}
 	for _, ticket := range []flightrpc.Scan{
 		{Bucket: protocol.Bucket{Table: 1}, Pinned: true, Offset: new(int64(0)), To: new(int64(7))},
@@ -57,4 +64,38 @@ func TestTheEndsOfATableAreThoseOfTheServersPlan(t *testing.T) {
 	ends, err := client.Ends(t.Context(), &protocol.Table{Name: "default.t"})
 	require.NoError(t, err)
 	require.Equal(t, []protocol.BucketOffset{{Bucket: protocol.Bucket{Table: 1}, Offset: 7}, {Bucket: protocol.Bucket{Table: 1, Bucket: 1}, Offset: 9}}, ends)
+}
+
+func TestAReadOfChosenBucketsEndsWhereThePlanDoesOrWarnsThatThereIsNone(t *testing.T) {
+	for _, c := range []struct {
+		planErr  error
+		scan     string
+		end      int64
+		warnings int
+	}{
+		{scan: "bucket 0 to 7", end: 7},
+		{planErr: status.Error(codes.Unavailable, "bucket 1 has no leader"), scan: "bucket 0 to -1", end: 8, warnings: 2},
+	} {
+		server := startFakeServer(t)
+		server.mu.Lock()
+		server.planErr = c.planErr
+		server.mu.Unlock()
+		client, err := tableclient.Dial(server.address)
+		require.NoError(t, err)
+		var warnings []string
+		ctx := tableclient.WithWarnings(t.Context(), func(text string) { warnings = append(warnings, text) })
+		chosen := protocol.Bucket{Table: 1}
+
+		reader, err := client.Read(ctx, "t", tableclient.ReadOptions{Buckets: []protocol.Bucket{chosen}})
+		require.NoError(t, err)
+		require.False(t, reader.Next())
+		require.NoError(t, reader.Err())
+		require.Equal(t, []string{c.scan}, server.batches())
+
+		ends, err := client.Ends(ctx, &protocol.Table{Name: "default.t"}, chosen)
+		require.NoError(t, err)
+		require.Equal(t, []protocol.BucketOffset{{Bucket: chosen, Offset: c.end}}, ends)
+		require.Len(t, warnings, c.warnings)
+		require.NoError(t, client.Close())
+	}
 }

@@ -30,6 +30,7 @@ type fakeServer struct {
 	received []string
 	buckets  int32
 	nodes    flightrpc.Nodes // the answer to list_nodes
+	planErr  error           // the answer to GetFlightInfo, if set
 	// onBatch, if set, gives the answers instead.
 	onBatch func(bucket int32) error
 }
@@ -57,10 +58,11 @@ func (s *fakeServer) DoAction(action *flight.Action, stream flight.FlightService
 		table.Buckets = append(table.Buckets, protocol.Placement{Bucket: protocol.Bucket{Table: 1, Bucket: n}})
 	}
 	results := map[string]any{
-		flightrpc.ActionInitWriter:    flightrpc.Writer{ID: 7},
-		flightrpc.ActionFindLeader:    s.leader,
-		flightrpc.ActionDescribeTable: table,
-		flightrpc.ActionListNodes:     s.nodes,
+		flightrpc.ActionInitWriter:     flightrpc.Writer{ID: 7},
+		flightrpc.ActionFindLeader:     s.leader,
+		flightrpc.ActionDescribeTable:  table,
+		flightrpc.ActionListNodes:      s.nodes,
+		flightrpc.ActionDescribeBucket: protocol.BucketState{HighWatermark: 8},
 	}
 	return stream.Send(&flight.Result{Body: flightrpc.JSON(results[action.Type])})
 }

@@ -49,7 +49,7 @@ func (p Position) fields() (offset, timestamp *int64) {
 // ReadOptions configure [Client.Read]. The zero value reads all rows of a log table or topic, and the current rows of a
 // primary-key table.
 type ReadOptions struct {
-	// Buckets defaults to all. Only a read of all buckets up to their present ends has all rows of each SQL statement or none.
+	// Buckets defaults to all. A read up to their present ends has all rows that a SQL statement gives them, or none.
 	Buckets []protocol.Bucket
 	// From is inclusive and Until exclusive. On a primary-key table they need Changes.
 	From, Until Position

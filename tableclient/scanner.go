@@ -97,7 +97,7 @@ func newScanner(ctx context.Context, c *Client, table *protocol.Table, o ReadOpt
 		}
 		ticket, bounds := s.template, [2]Position{o.From, o.Until}
 		for i, p := range bounds {
-			if p == Latest() && (i == 0 || !endsBetweenStatements(table, o)) {
+			if p == Latest() && (i == 0 || !s.wholeTable || !endsBetweenStatements(table, o)) {
 				state, err := c.DescribeBucket(ctx, bucket)
 				if err != nil {
 					return nil, err

@@ -46,9 +46,7 @@ func (s selection) ranges(ctx context.Context, pinned bool) ([]bucketRange, erro
 		whole.from = tableclient.Latest()
 	}
 	if len(chosen) == 0 || (!pinned && s.until.Kind == kclient.AtEnd && (timed || s.from.Kind == kclient.AtStart || s.from.Kind == kclient.AtEnd)) {
-		for i := 0; i < len(chosen) && !s.buckets.All(); i++ {
-			whole.buckets = append(whole.buckets, chosen[i].Bucket)
-		}
+		whole.buckets = s.narrowedTo(chosen)
 		return []bucketRange{whole}, nil
 	}
 	ends, err := s.ends(ctx, chosen)
@@ -80,17 +78,28 @@ func (s selection) ranges(ctx context.Context, pinned bool) ([]bucketRange, erro
 	return ranges, nil
 }
 
-// ends returns the buckets to read, and how far. A read of a whole table ends between two SQL statements, and includes the partitions that
-// those have created. A read of chosen buckets must not depend on the others, so it ends at their high watermarks.
+// ends returns the buckets to read, and how far. A read of a table ends between two SQL statements. That of a whole table includes the
+// partitions that those have created.
 func (s selection) ends(ctx context.Context, chosen []protocol.Placement) ([]protocol.BucketOffset, error) {
-	if s.buckets.All() && s.table.ID != 0 && !s.options.Follow {
-		return s.client.Ends(ctx, s.table)
+	if s.table.ID == 0 || s.options.Follow {
+		ends := make([]protocol.BucketOffset, len(chosen))
+		for i, p := range chosen {
+			ends[i] = protocol.BucketOffset{Bucket: p.Bucket, Offset: math.MaxInt64}
+		}
+		return ends, nil
 	}
-	ends := make([]protocol.BucketOffset, len(chosen))
-	for i, p := range chosen {
-		ends[i] = protocol.BucketOffset{Bucket: p.Bucket, Offset: math.MaxInt64}
+	return s.client.Ends(ctx, s.table, s.narrowedTo(chosen)...)
+}
+
+// narrowedTo returns the chosen buckets, or nil if no flag has chosen any.
+func (s selection) narrowedTo(chosen []protocol.Placement) (buckets []protocol.Bucket) {
+	if s.buckets.All() {
+		return nil
 	}
-	return ends, nil
+	for _, p := range chosen {
+		buckets = append(buckets, p.Bucket)
+	}
+	return buckets
 }
 
 // rangeReader reads ranges one after the other, or all at once when it follows them.
