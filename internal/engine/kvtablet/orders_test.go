@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/base/memplan"
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet"
 	"github.com/tidemark-io/tidemark/internal/engine/logtablet/tablettest"
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
@@ -71,8 +72,9 @@ func TestEveryOrderOfAnExpiryAndTheNextLeadersWrites(t *testing.T) {
 			first.snapshot(ctx)
 			first.expire(ctx)
 		})
-		w.Step("B", "takes over, and writes", func(ctx context.Context) {
+		w.Step("B", "takes over, gets the copy of an expired row, and writes", func(ctx context.Context) {
 			second.takeOver(ctx)
+			second.copyExpiredRow(ctx)
 			second.write(ctx)
 		})
 		w.Step("A", "deletes the rows, and becomes idle", func(ctx context.Context) {
@@ -99,6 +101,21 @@ func TestEveryOrderOfAnExpiryAndTheNextLeadersWrites(t *testing.T) {
 func (b *keyedBucket) expireAll() {
 	b.log.Clock.Add(2 * b.ttl.Age.Milliseconds())
 	b.acknowledged = nil
+}
+
+// copyExpiredRow writes a row of A as a rebuild would, with the time of its last write.
+func (l *leader) copyExpiredRow(ctx context.Context) {
+	if l.tablet == nil {
+		return
+	}
+	b := l.bucket
+	written := b.log.Options.Now().Add(-2 * b.ttl.Age)
+	source := &arrowbatch.Source{ID: expirySource + 1, Ranges: []arrowbatch.SourceRange{WrittenAt(written.UnixMilli())}}
+	rows := arrowtest.Rows(b.world.T, version.Schema, `[99,0,"A"]`)
+	pending, err := l.tablet.Submit(ctx, Write{Rows: rows, Columns: version, WriterID: -1, Sequence: -1, Source: source})
+	if l.note("Submit", err) {
+		l.note("Wait", pending.Wait(ctx))
+	}
 }
 
 func (l *leader) expire(ctx context.Context) {

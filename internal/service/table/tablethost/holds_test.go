@@ -8,7 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/service/table/tablethost"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -34,6 +36,23 @@ func TestAHoldKeepsUnreadRowsAndTheirPartitionButStopsNoTrim(t *testing.T) {
 		require.True(t, r.exists(id), "the reader has yet to notice the loss")
 		read.Store(2)
 		r.Pass(time.Hour)
+		require.False(t, r.exists(id))
+	})
+}
+
+func TestAnEmptiedKeyedPartitionStaysUntilItsViewsHaveNotedIt(t *testing.T) {
+	options := protocol.Options{PartitionBy: byDay, PrimaryKey: []string{"day", "n"}, RetentionMs: time.Minute.Milliseconds()}
+	run(t, meta.NewestLevel, options, func(t *testing.T, r *rig) {
+		var isNoted atomic.Bool
+		r.ViewHold = func(meta.BucketID) tablethost.ViewHold { return tablethost.ViewHold{NeedsPartition: !isNoted.Load()} }
+		r.Restart()
+		id := r.partition(1)
+		r.write(id)
+		r.write(id, arrowbatch.Delete)
+		r.Pass(time.Hour)
+		require.True(t, r.exists(id))
+		isNoted.Store(true)
+		r.Pass(30 * time.Minute)
 		require.False(t, r.exists(id))
 	})
 }
