@@ -109,7 +109,11 @@ func (s *Plans) offsetsByBucket(table *protocol.Table, selection flightrpc.Selec
 	offsets := make(map[meta.BucketID]protocol.BucketOffset, len(selection.At))
 	for _, at := range selection.At {
 		id := bucketID(at.Bucket)
-		if _, exists := s.meta.View().Bucket(id); !exists || at.Bucket.Table != table.ID {
+		_, exists := s.meta.View().Bucket(id)
+		if !exists && selection.AtCommit != nil { // its partition was dropped just after [Plans.fitOffsets]
+			continue
+		}
+		if !exists || at.Bucket.Table != table.ID {
 			return nil, Errorf(Aborted, "table %q has no bucket %s: it was replaced, or has lost a partition, since the offsets were taken", table.Name, at.Bucket)
 		}
 		if _, isRepeated := offsets[id]; isRepeated || at.Offset < 0 {

@@ -113,6 +113,13 @@ func TestAReadAtOffsetsLeavesOutLaterRowsAndPartitions(t *testing.T) {
 			r.drop("day=1")
 			_, err = r.countAt(flightrpc.Selection{At: at})
 			require.ErrorContains(t, err, "has lost a partition")
+
+			ofQuery := flightrpc.Selection{At: at, AtCommit: new(uint64(0))}
+			_, err = r.countAt(ofQuery)
+			require.NoError(t, err)
+			left, err := r.Plans.offsetsByBucket(&protocol.Table{ID: at[0].Bucket.Table}, ofQuery) // as if the drop came during the plan
+			require.NoError(t, err)
+			require.Empty(t, left)
 		})
 	}
 }
