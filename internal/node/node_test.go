@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -24,6 +25,7 @@ func TestMain(m *testing.M) {
 	if dir := os.Getenv(childDir); dir != "" {
 		os.Exit(serveUntilKilled(dir))
 	}
+	debug.SetMemoryLimit(1200 << 20) // the tests of the largest records hold 1 GB, which GOGC=400 would let grow to 4
 	goleak.VerifyTestMain(m)
 }
 
