@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 	if dir := os.Getenv(childDir); dir != "" {
 		os.Exit(serveUntilKilled(dir))
 	}
-	debug.SetMemoryLimit(1200 << 20) // the tests of the largest records hold 1 GB, which GOGC=400 would let grow to 4
+	debug.SetMemoryLimit(1200 << 20) // the tests of the largest records hold 1 GB, which the collector would let triple
 	goleak.VerifyTestMain(m)
 }
 
