@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark-io/tidemark/internal/engine/partition/journal"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/internal/service/topic/hosting"
 	"github.com/tidemark-io/tidemark/internal/testing/ledger"
@@ -223,7 +224,12 @@ func TestF10_AFullDiskRefusesWritersAndNobodyElse(t *testing.T) {
 	const room = 16 << 20
 	r := onRealFiles(t)
 	q := faultfs.NewQuota(room)
-	r.disk.SetInjector(q.Inject)
+	r.disk.SetInjector(func(op faultfs.Op) faultfs.Fault {
+		if path.Base(op.Name) == journal.FileName && op.Off == 0 {
+			return faultfs.Fault{} // a start notes there which logs lack records, and a real disk needs no space to overwrite it
+		}
+		return q.Inject(op)
+	})
 	createTopic(t, r.client(), 3, map[string]string{"segment.bytes": "1048576"}, "orders")
 	var start kadm.Offsets // the first commit creates __consumer_offsets, for which the load may leave no room
 	start.AddOffset("orders", 0, 0, -1)
