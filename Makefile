@@ -40,8 +40,8 @@ release: ## dist/: binaries for Linux and macOS (or PLATFORMS), checksums, unit 
 CORES := $(shell getconf _NPROCESSORS_ONLN)
 TEST_PACKAGES := ./internal/testing/integration ./internal/node ./internal/engine/stream ./cmd/tidemark/command ./...
 
-# The library rapid reads these. Collecting garbage less often saves some time, but above 200 the tests together take over 4 GB.
-TEST_ENV := RAPID_SEED=$(or $(TEST_SEED),1) RAPID_CHECKS=$(if $(TEST_WHOLE),100,30) GOGC=$(or $(GOGC),200)
+# The library rapid reads these.
+TEST_ENV := RAPID_SEED=$(or $(TEST_SEED),1) RAPID_CHECKS=$(if $(TEST_WHOLE),100,30)
 
 # With this tag the core checks its invariants, and ends the process if one is violated.
 test race: export GOFLAGS += -tags=disable_grpc_modules,pebblegozstd,tidemark_invariants

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path"
-	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
+	"github.com/tidemark-io/tidemark/internal/base/gctune"
 	"github.com/tidemark-io/tidemark/internal/node/nodetest"
 	"github.com/tidemark-io/tidemark/kafkalog"
 	"github.com/tidemark-io/tidemark/vfs/memfs"
@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 	if dir := os.Getenv(childDir); dir != "" {
 		os.Exit(serveUntilKilled(dir))
 	}
-	debug.SetMemoryLimit(1200 << 20) // the tests of the largest records hold 1 GB, which the collector would let triple
+	gctune.Start() // the tests of the largest records hold 1 GB, which the collector would let double
 	goleak.VerifyTestMain(m)
 }
 
