@@ -128,7 +128,7 @@ class Writes(Scene):
     def test_a_binary_value_that_a_column_cannot_hold_is_refused(self) -> None:
         self.start("--sql=false")
         for kind, value in [
-            ("numeric(9, 2)", "1.005"), ("numeric(9, 2)", "'NaN'::numeric"), ("numeric(9, 2)", "1e131000"), ("time", "time '24:00'"),
+            ("numeric(9, 2)", "9999999.995"), ("numeric(9, 2)", "'NaN'::numeric"), ("numeric(9, 2)", "1e131000"), ("time", "time '24:00'"),
             ("timestamp", "timestamp '294276-01-01'"), ("timestamp(0)", "timestamp '2026-01-01 00:00:00.5'"), ("bigint", "1"),
             ("int[]", "'[0:0]={1}'::int[]"), ("int[]", "'{{1},{2}}'::int[]"), ("int[]", "'{1.5}'::real[]"), ("text", "1"), ("json", "'{'::text"),
         ]:
