@@ -558,17 +558,37 @@ shards:
       - tests: ["interop/capture:OfSampleDatabases"]
 
   - name: sql-workers
-    about: the SQL workers, and generated statements beside DuckDB and PostgreSQL
+    about: the SQL workers, and generated statements beside DuckDB
     steps:
       - tests:
           - interop/flights/sql_test.go
           - interop/flights/sql_linux_test.go
           - interop/flights/sqldifferential_test.go
           - interop/flights/postgres_test.go
-          - interop/capture:ARealPostgreSQL
           - interop/cluster/sqlproof_test.go
-        except: ["interop/capture:EachFunctionOf"]
-        nightly: SQL_SEEDS=$TEST_SEED:$((TEST_SEED + 100)) TPCH_SCALE=0.1
+        nightly: &more-statements SQL_SEEDS=$TEST_SEED:$((TEST_SEED + 100)) TPCH_SCALE=0.1
+
+  - name: sql-postgres-writes
+    about: INSERT, COPY, UPDATE, DELETE, MERGE and declared rules beside a real PostgreSQL
+    steps:
+      - tests:
+          - interop/capture:InsertAndCopyStore
+          - interop/capture:UpdateDeleteAndMergeChange
+          - interop/capture:DeclaredTypesAndRulesHold
+          - interop/capture:ViewsLakesAndChangelogsFollow
+        nightly: *more-statements
+
+  - name: sql-postgres-queries
+    about: types, clients' statements and generated queries beside a real PostgreSQL
+    steps:
+      - tests: ["interop/capture:ARealPostgreSQL"]
+        except:
+          - interop/capture:InsertAndCopyStore
+          - interop/capture:UpdateDeleteAndMergeChange
+          - interop/capture:DeclaredTypesAndRulesHold
+          - interop/capture:ViewsLakesAndChangelogsFollow
+          - interop/capture:EachFunctionOf
+        nightly: *more-statements
 
   - name: sql-functions
     about: each function, operator and cast in a real PostgreSQL's catalog
