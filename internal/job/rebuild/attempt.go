@@ -47,6 +47,8 @@ type attempt struct {
 	updates *updates
 	// difference is nil unless a job needs the rows that a statement changes.
 	difference *storedDifference
+	// differenceReaders had begun to read the old table when the difference was taken.
+	differenceReaders []meta.TableID
 	// leftOut is set by the loader's finish.
 	leftOut int64
 	// copiedMs is when the latest pass of a copy began, in ms since 1970. It has all earlier changes.

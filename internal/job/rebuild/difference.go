@@ -25,6 +25,9 @@ import (
 // A view with totals of expired rows cannot be computed from the table that a statement leaves. So the statement stores its
 // difference: the rows that it removes, and those that it adds. An updated row is in both, or in neither if it has expired meanwhile.
 // Comparing the two tables instead would take the rows that have expired from only one of them for changed.
+//
+// Invariant: every view that has read the old table at the swap had begun to read it before the difference was taken. Otherwise the
+// difference could lack its columns, or have a row that expired before the view could count it.
 
 // differencePartBytes is the size at which a part of a difference ends.
 const differencePartBytes = 8 << 20
@@ -34,6 +37,8 @@ type DifferenceNeeds struct {
 	Columns []string
 	// MaxBytes, unless 0, is the most that one of them can take. A statement that changes more fails.
 	MaxBytes int64
+	// Started has the readers that have stored a first round.
+	Started []meta.TableID
 }
 
 // DifferenceReader returns nil if no job needs the differences of a log.
@@ -99,14 +104,11 @@ func (s *Service) deleteUnusedDifferences(ctx context.Context, r *record) error 
 
 // saveDifference returns nil unless the rebuild changes rows, and a job needs those.
 func (a *attempt) saveDifference(ctx context.Context) (*storedDifference, error) {
-	changes := a.record.Changes
-	if changes == nil || a.service.differenceReader == nil || a.o.Meta.View().Level() < meta.LevelRelease0120 {
-		return nil, nil
-	}
-	needs, err := a.service.differenceReader(a.old)
+	needs, err := a.differenceNeeds(a.old)
 	if err != nil || needs == nil {
 		return nil, err
 	}
+	a.differenceReaders = needs.Started
 	changed, err := a.changedOffsets(ctx)
 	if err != nil {
 		return nil, err
@@ -123,6 +125,29 @@ func (a *attempt) saveDifference(ctx context.Context) (*storedDifference, error)
 		return nil, err
 	}
 	return &w.stored, nil
+}
+
+func (a *attempt) differenceNeeds(old *tablecatalog.Table) (*DifferenceNeeds, error) {
+	if a.record.Changes == nil || a.service.differenceReader == nil || a.o.Meta.View().Level() < meta.LevelRelease0120 {
+		return nil, nil
+	}
+	return a.service.differenceReader(old)
+}
+
+// errNewReader makes the attempt begin again, as a change of the schema does.
+var errNewReader = fmt.Errorf("%w, or a view has begun to read it", errSchemaChanged)
+
+// checkDifferenceReaders fails if a view has begun to read the old table since the difference was taken.
+func (a *attempt) checkDifferenceReaders(old *tablecatalog.Table) error {
+	needs, err := a.differenceNeeds(old)
+	if err != nil || needs == nil {
+		return err
+	}
+	isNew := func(reader meta.TableID) bool { return !slices.Contains(a.differenceReaders, reader) }
+	if slices.ContainsFunc(needs.Started, isNew) {
+		return errNewReader
+	}
+	return nil
 }
 
 // changedOffsets returns those of the rows that a statement deletes or updates.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,6 +26,17 @@ import (
 // needDifferences makes the next service store them.
 func (r *rig) needDifferences(needs DifferenceNeeds) {
 	r.differenceReader = func(*tablecatalog.Table) (*DifferenceNeeds, error) { return &needs, nil }
+}
+
+// beginReadingAfterFirstCall is [rig.needDifferences] for a view that is created once a statement has asked for its readers.
+func (r *rig) beginReadingAfterFirstCall(needs DifferenceNeeds) {
+	var exists atomic.Bool
+	r.differenceReader = func(*tablecatalog.Table) (*DifferenceNeeds, error) {
+		if !exists.Swap(true) {
+			return nil, nil
+		}
+		return &needs, nil
+	}
 }
 
 // difference returns the removed and the added rows of the statement that has replaced a table.
@@ -84,6 +96,19 @@ func TestADifferenceHasBothVersionsOfAnUpdatedRowOrNeither(t *testing.T) {
 	})
 }
 
+func TestADifferenceIsTakenAgainForAViewThatBeginsDuringTheStatement(t *testing.T) {
+	run(t, notedColumns, protocol.Options{}, func(t *testing.T, r *rig) {
+		r.write(notedColumns, `[1,1,"a"] [2,1,"b"]`)
+		old := r.table()
+		r.stop()
+		r.beginReadingAfterFirstCall(DifferenceNeeds{Columns: []string{"note"}, Started: []meta.TableID{7}})
+		r.startService()
+		r.startChanges(r.plannedChanges("", `[2,1,"b"]`))
+		r.done()
+		require.Equal(t, [2]string{`["b"]`, ""}, r.difference(old.ID))
+	})
+}
+
 func TestAStatementThatChangesMoreThanAReaderCanTakeLeavesNothing(t *testing.T) {
 	run(t, dayAndN, protocol.Options{}, func(t *testing.T, r *rig) {
 		r.stop()
@@ -101,6 +126,14 @@ func TestAStatementThatChangesMoreThanAReaderCanTakeLeavesNothing(t *testing.T) 
 // The requests to the store count as L's. A reader that has the old table's rows and the difference must have those of the new one
 // below the copy's ends.
 func TestEveryOrderOfAStatementsDifferenceAndATakeover(t *testing.T) {
+	exploreDifference(t, (*rig).needDifferences)
+}
+
+func TestEveryOrderOfATakeoverOfAStatementWhoseViewBeginsLate(t *testing.T) {
+	exploreDifference(t, (*rig).beginReadingAfterFirstCall)
+}
+
+func exploreDifference(t *testing.T, need func(*rig, DifferenceNeeds)) {
 	bound := orders.DefaultBound()
 	bound.Faults = 1 // all pairs take minutes
 	orders.Explore(t, bound, func(w *orders.World) {
@@ -112,7 +145,7 @@ func TestEveryOrderOfAStatementsDifferenceAndATakeover(t *testing.T) {
 			leader.write(dayAndN, "[1,1] [1,2] [2,3] [2,4]")
 			old = leader.table()
 			leader.stop()
-			leader.needDifferences(DifferenceNeeds{Columns: []string{"day", "n"}})
+			need(leader, DifferenceNeeds{Columns: []string{"day", "n"}, Started: []meta.TableID{7}})
 			leader.startChanges(leader.plannedChanges("[3,5]", "[1,1]"))
 			first = leader.connect(w.OpenLog("A", metadata))
 			second = leader.connect(w.OpenLog("B", metadata))

@@ -232,6 +232,9 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, seale
 	if err != nil {
 		return err
 	}
+	if err := a.checkDifferenceReaders(old); err != nil {
+		return err
+	}
 	nowMs := a.o.Now().UnixMilli()
 	replaced := protocol.Predecessor{SwappedMs: nowMs, Renamed: a.record.Shape.Rename}
 	former := staged.Lifecycle.FormerNames

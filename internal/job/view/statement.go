@@ -91,6 +91,9 @@ func (rf *Refills) differenceNeeds(t *tablecatalog.Table) (needs *rebuild.Differ
 			needs = &rebuild.DifferenceNeeds{}
 		}
 		needs.Columns = append(needs.Columns, v.def.Planned.Columns[t.Name]...)
+		if len(v.checkpoint.Sources) > 0 {
+			needs.Started = append(needs.Started, v.def.table)
+		}
 		if outlives && v.def.Planned.Kind == protocol.PlanAppend {
 			needs.MaxBytes = maxAppendDifference
 		}
