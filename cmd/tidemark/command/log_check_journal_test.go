@@ -105,6 +105,17 @@ func TestADumpAndACheckSeeTheJournalByAnyPath(t *testing.T) {
 	require.Equal(t, before, onTree(t, dataDir))
 }
 
+func TestADumpThatCannotReadTheJournalSaysSo(t *testing.T) {
+	dataDir := storedLines(t, "zero", "one", "only in the journal")
+	journalLast(t, dataDir)
+	lock, err := vfs.OS().Lock(filepath.Join(dataDir, ".lock"))
+	require.NoError(t, err)
+	defer func() { require.NoError(t, lock.Close()) }()
+	got := tidemark(t, "", "log", "dump", filepath.Join(dataDir, "t-0"))
+	require.Equal(t, ExitOK, got.Code)
+	require.Contains(t, got.Err, "the newest records may be missing: another process")
+}
+
 func TestACheckOfADirectoryInUseSaysSo(t *testing.T) {
 	dataDir := storedLines(t, "zero")
 	lock, err := vfs.OS().Lock(filepath.Join(dataDir, ".lock"))

@@ -21,9 +21,9 @@ func newLogDump() *cobra.Command {
 		Use:   "dump PATH",
 		Short: "Print the batches of a partition, or the contents of one of its files",
 		Long: `Print the batches of a partition's directory, or the contents of one file: .log, .index, .timeindex, .txnindex,
-.snapshot or leader-epoch-checkpoint, written by Tidemark or by Apache Kafka. Nothing is opened for writing, so the command
+.snapshot or leader-epoch-checkpoint, written by Tidemark or by Apache Kafka. It changes no data, so the command
 is safe on the files of a running server, which may lack the records of the last second. After a crash it also prints the
-records that only the journal has.`,
+records that only the journal has, and locks the data directory while it reads those.`,
 		Example: `  tidemark log dump tidemark-data/orders-0
   tidemark log dump tidemark-data/orders-0/00000000000000000000.log --records
   tidemark log dump tidemark-data/orders-0/00000000000000000000.timeindex --output json`,
@@ -65,7 +65,7 @@ func withJournal(ctx context.Context, path string) (vfs.FS, error) {
 	}
 	data, err := offline.TakeStopped(ctx, dir, false, nil)
 	if errors.Is(err, vfs.ErrLocked) {
-		return vfs.OS(), nil
+		return vfs.OS(), errors.New("another process has the data directory open, so its journal was not read")
 	}
 	if err != nil {
 		return vfs.OS(), err
