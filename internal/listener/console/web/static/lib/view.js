@@ -28,6 +28,8 @@ export class View {
   #warnings = new Map();
   /** @type {string | undefined} */
   #identity;
+  /** The number of each route's latest refresh. @type {Map<string, number>} */
+  #refreshes = new Map();
 
   /** @param {URL} url @param {API.Session} session @param {AbortSignal} signal */
   constructor(url, session, signal) {
@@ -72,6 +74,19 @@ export class View {
     return answer;
   }
 
+  /**
+   * Shows an answer, unless the route has been asked again since. The earlier answer could arrive last, and lack a change.
+   * @template {keyof API.Answers} R
+   * @param {R} route
+   * @param {(answer: API.Answers[R]) => void} show
+   */
+  async refresh(route, show) {
+    const number = (this.#refreshes.get(route) ?? 0) + 1;
+    this.#refreshes.set(route, number);
+    const answer = await this.load(route);
+    if (this.#refreshes.get(route) === number) show(answer);
+  }
+
   /** Loads the page again, unless that would close a dialog. */
   reload() {
     if (!this.signal.aborted && !document.querySelector("dialog")) go();
@@ -110,7 +125,7 @@ export class View {
   async watch(route, show) {
     const first = await this.load(route);
     show(first);
-    this.every(3000, () => this.load(route).then(show, (error) => {
+    this.every(3000, () => this.refresh(route, show).catch((error) => {
       if (hasStatus(error, 401, 403, 404)) this.reload();
       throw error;
     }));

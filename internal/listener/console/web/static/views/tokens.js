@@ -56,7 +56,7 @@ export async function tokens(view) {
     const advice = `Copy the token ${created?.name} now. It cannot be shown again.`, secret = created?.secret && snippet(created.secret);
     if (secret && view.signal.aborted) alarm("good", advice, secret);
     else if (secret) latest.append(notice("good", advice), secret);
-    view.load("GET tokens").then(show, () => {});
+    view.refresh("GET tokens", show).catch(() => {});
   };
   const show = (/** @type {API.Answers["GET tokens"]} */ { tokens }) => list.show(tokens);
   /** @type {List<API.Token>} */
