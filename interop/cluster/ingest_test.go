@@ -286,6 +286,24 @@ func TestIngestionStoresEachCommittedRecordOnceThroughKillsAndAStaleOwner(t *tes
 	t.Logf("%d events, %d aborted", len(events), len(l.aborted))
 }
 
+func TestIngestionEndsWithATopicWhosePartitionsAreOnAllNodes(t *testing.T) {
+	f := prepare(t, Options{Store: true}).startAll()
+	const partitions = 6
+	producer := f.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	for i, n := range f.Nodes {
+		name := fmt.Sprint("events", i)
+		f.cli("", "topic", "create", name, fmt.Sprint("--partitions=", partitions))
+		f.tables(f.Nodes, "ingest", "create", name)
+		for p := range int32(partitions) {
+			f.must(producer.ProduceSync(f.ctx, &kgo.Record{Topic: name, Partition: p, Value: []byte(`{"N":1}`)}).FirstErr())
+		}
+		f.awaitIngested(name)
+		f.cli("", "topic", "delete", name, "--yes")
+		f.eventually(name+" ends", func() bool { return f.ingestion([]*Node{n}, name).State == protocol.IngestionEnded })
+		require.Len(t, readRows[event](f, name), partitions)
+	}
+}
+
 func TestIngestionGoesOnAfterRecoveryFromTheStoreAlsoWithALostTopic(t *testing.T) {
 	f := prepare(t, Options{Store: true}).startAll()
 	f.cli("", "topic", "create", "kept", "--partitions=1", "--config", "tidemark.storage=object")
