@@ -168,6 +168,8 @@ type progress struct {
 	StartedMs       int64        `json:"started_ms,omitempty"`
 	RepartitionedMs int64        `json:"repartitioned_ms,omitempty"`
 	Caveats         caveatCounts `json:"caveats,omitempty"`
+	// ChangedDefaults are those that the next "ingest rebuild" gives the table. The list is replaced, never changed in place.
+	ChangedDefaults []convert.ChangedDefault `json:"changed_defaults,omitempty"`
 	// KeyEvidence says how the keys of tombstones are read. Earlier releases drop it, and the next records with values restore it.
 	KeyEvidence convert.KeyEvidence `json:"key_evidence,omitzero"`
 	// PassedRewinds has the epoch of the latest rewind of each partition that was not below its position. It is replaced, never changed in place.

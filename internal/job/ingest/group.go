@@ -96,6 +96,9 @@ func (f *follower) storeGroup(ctx context.Context, g group) (again []group, err 
 		return nil, err
 	}
 	if p.batch != nil {
+		if err := f.worker.checkDefaults(p.batch.ChangedDefaults); err != nil {
+			return nil, err
+		}
 		p = f.planFailures(g.records, p)
 	}
 	var commit func()
@@ -219,6 +222,7 @@ func (f *follower) advance(records []convert.Record, b *convert.Batch) {
 // noteValues counts the values of a stored batch that are not in their columns as the records had them.
 func (p *progress) noteValues(b *convert.Batch) {
 	p.addCaveats(b.Caveats...)
+	p.ChangedDefaults = convert.MergeDefaults(p.ChangedDefaults, b.ChangedDefaults)
 	p.Cut += b.Cut
 	p.Rest += b.Rest.Records
 	p.RestPaths = b.Rest.AddTo(p.RestPaths)

@@ -73,6 +73,9 @@ func (rf *Refills) planRebuild(ctx context.Context, body protocol.RebuildIngesti
 	if err := next.setForRebuild(body.Set, &plan.request.Reshape); err != nil {
 		return nil, err
 	}
+	if err := rf.addChangedDefaults(d, &plan.request.Reshape); err != nil {
+		return nil, err
+	}
 	if err := rf.definitions.excludeFormerPaths(&next, d.Exclude); err != nil {
 		return nil, err
 	}

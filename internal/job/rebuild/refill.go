@@ -164,14 +164,15 @@ func (s *Service) refillNotes(old *tablecatalog.Table, refill *Refill) []string 
 	if refill == nil || refill.isOwnedByJob() {
 		return nil
 	}
-	notes := []string{"Columns that were dropped come back if the records have them, unless --exclude names them. The times of rows may be rounded up."}
+	notes := []string{"Columns that were dropped before release 0.12.0 may come back if the records have them, unless --exclude names them. " +
+		"The times of rows may be rounded up."}
 	if refill.AllowLoss {
 		notes = append(notes, "Rows that were corrected, deleted, trimmed or purged come back as the topic has them.")
 	}
 	if refill.Filters && !refill.AllowLoss {
 		notes = append(notes, "This rebuild may leave rows out, so it does not stop if the new table has fewer rows or values than the old one.")
 	}
-	if refill.AllowLoss || refill.Filters || refill.ChoosesFields {
+	if (refill.AllowLoss || refill.Filters || refill.ChoosesFields) && s.o.Meta.View().Level() < meta.LevelRelease0120 {
 		notes = append(notes, "Fields have the names that they have in the records. "+
 			"A column that was renamed only in the table is null in the new one, unless --column names its field.")
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -76,47 +75,14 @@ func (v schemaVersion) next(random *rand.Rand, lastNumber *int) schemaVersion {
 }
 
 // withDefaults returns v with the default that a function gives each field.
-func (v schemaVersion) withDefaults(choose func(place int, f historyField) string) schemaVersion {
+func (v schemaVersion) withDefaults(choose func(historyField) string) schemaVersion {
 	for place := range v {
 		v[place] = slices.Clone(v[place])
 		for i, f := range v[place] {
-			v[place][i].avroDefault = choose(place, f)
+			v[place][i].avroDefault = choose(f)
 		}
 	}
 	return v
-}
-
-// fieldsByPath returns the columns of a table, and the fields within "one" and "many", by their paths.
-func fieldsByPath(columns []arrow.Field) map[string]arrow.Field {
-	fields := map[string]arrow.Field{}
-	for _, column := range columns {
-		fields[column.Name] = column
-		if column.Name == "many" {
-			column.Type = arrowcast.Children(column.Type)[0].Type
-		}
-		for _, f := range arrowcast.Children(column.Type) {
-			f.Name = column.Name + "." + f.Name
-			fields[f.Name] = f
-		}
-	}
-	return fields
-}
-
-func (f historyField) path(place int) string { return []string{"", "one.", "many."}[place] + f.name() }
-
-// lastDefaults returns those fields of a table whose defaults have changed, with the last one that each has had.
-func lastDefaults(fields map[string]arrow.Field, versions []schemaVersion) *arrow.Schema {
-	changed := map[string]arrow.Field{}
-	for _, v := range versions {
-		for place := range v {
-			for _, f := range v[place] {
-				if stored, exists := fields[f.path(place)]; exists && slices.Contains(slices.Collect(maps.Values(otherDefaults)), f.avroDefault) {
-					changed[stored.Name] = arrowcast.WithDefault(stored, arrowcast.Default{JSON: f.avroDefault})
-				}
-			}
-		}
-	}
-	return arrow.NewSchema(slices.Collect(maps.Values(changed)), nil)
 }
 
 func (v schemaVersion) value(random *rand.Rand, id int) map[string]any {
@@ -268,8 +234,6 @@ func TestIngest_AHistoryOfSchemasGivesTheRowsThatTheNewestOneReads(t *testing.T)
 	}
 }
 
-// A changed default cannot reach the stored rows. Until a rebuild with the new one, every record that lacks the field must have the
-// default of its column, and reads must warn.
 func checkSchemaHistory(t *testing.T, l library, isKeyed, changesDefaults bool, random *rand.Rand) {
 	r := newIngestRig(t, 2)
 	var spec protocol.IngestionSpec
@@ -295,20 +259,15 @@ func checkSchemaHistory(t *testing.T, l library, isKeyed, changesDefaults bool, 
 	}
 	var newest schemaVersion
 	compare := func() {
-		require.Zero(t, r.caughtUp().Errors)
-		reader := newest
-		if changesDefaults {
-			fields := fieldsByPath(r.storedColumns())
-			reader = newest.withDefaults(func(place int, f historyField) string {
-				return cmp.Or(arrowcast.DefaultOf(fields[f.path(place)]).JSON, f.avroDefault)
-			})
-			if l.text(reader) != l.text(newest) {
-				require.Contains(t, r.warnings(), "another default")
-			}
+		for r.awaitsDefault() {
+			require.True(t, changesDefaults)
+			r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
 		}
+		require.Zero(t, r.caughtUp().Errors)
+		require.Empty(t, r.warnings())
 		var want, got []string
 		for _, record := range sent {
-			text, err := json.Marshal(l.read(t, record.schema, l.text(reader), record.data))
+			text, err := json.Marshal(l.read(t, record.schema, l.text(newest), record.data))
 			require.NoError(t, err)
 			want = append(want, string(text))
 		}
@@ -325,7 +284,7 @@ func checkSchemaHistory(t *testing.T, l library, isKeyed, changesDefaults bool, 
 	for lastNumber := 9; len(versions) < 5; {
 		newest = newest.next(random, &lastNumber)
 		if changesDefaults {
-			newest = newest.withDefaults(func(_ int, f historyField) string {
+			newest = newest.withDefaults(func(f historyField) string {
 				return cmp.Or([]string{"", otherDefaults[f.avroDefault]}[random.IntN(2)], f.avroDefault)
 			})
 		}
@@ -341,22 +300,18 @@ func checkSchemaHistory(t *testing.T, l library, isKeyed, changesDefaults bool, 
 		}
 	}
 	compare()
-	if changesDefaults {
-		followed := lastDefaults(fieldsByPath(r.storedColumns()), versions)
-		if followed.NumFields() > 0 {
-			r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: protocol.Schema{Schema: followed}}))
-		}
-		changesDefaults = false
-	}
 	r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
 	compare()
 	require.Empty(t, r.warnings())
 }
 
-func (r *ingestRig) storedColumns() []arrow.Field {
-	described, err := r.tables.DescribeTable(r.ctx, "rows")
-	require.NoError(r.t, err)
-	return described.Schema().Fields()
+// awaitsDefault waits until the ingestion has caught up or stopped, and reports whether it has found a changed default.
+func (r *ingestRig) awaitsDefault() bool {
+	r.t.Helper()
+	i := r.await(func(i *protocol.Ingestion) bool {
+		return i.Lag == 0 || strings.Contains(i.Reason, "has changed the default")
+	})
+	return strings.Contains(i.Warning, "another default")
 }
 
 const idAndTotal = `{"name":"id","type":"long"},{"name":"total","type":"long"}`
@@ -374,6 +329,8 @@ func TestIngest_AFilterAndACopySeeTheDefaultThatTheTableHas(t *testing.T) {
 		r.produce(0, withCurrency("NOK")+"\x06\x06\x06USD")
 		r.restartWorker()
 		r.produce(0, first+"\x08\x08")
+		require.True(t, r.awaitsDefault())
+		r.must(r.tables.AcceptIngestion(r.ctx, "i"))
 		r.caughtUp()
 		require.Equal(t, []string{
 			`{"id":1,"total":1,"currency":"USD","copy":"USD"}`, `{"id":3,"total":3,"currency":"USD","copy":"USD"}`, `{"id":4,"total":4,"currency":"USD","copy":"USD"}`,
@@ -381,23 +338,73 @@ func TestIngest_AFilterAndACopySeeTheDefaultThatTheTableHas(t *testing.T) {
 	})
 }
 
-func TestIngest_ReadsWarnIfASchemaChangesADefaultUntilTheTableFollows(t *testing.T) {
+// changeDefault stores a record without a currency and one with it, calls a function, and then changes the default from USD to NOK.
+func (r *ingestRig) changeDefault(before func()) (first string) {
+	const fields = idAndTotal + `,{"name":"secret","type":"string"}`
+	withCurrency := func(currency string) string {
+		return r.register("t-value", fields+`,{"name":"currency","type":"string","default":"`+currency+`"}`)
+	}
+	first = r.register("t-value", fields)
+	r.produce(0, first+"\x02\x02\x02a", withCurrency("USD")+"\x04\x04\x02b\x06USD")
+	r.create(protocol.IngestionSpec{Options: protocol.Options{Buckets: 1}})
+	require.Empty(r.t, r.warnings())
+	before()
+	r.produce(0, withCurrency("NOK")+"\x06\x06\x02c\x06EUR")
+	r.stopped(protocol.IngestionFailing, `has changed the default of "currency"`)
+	return first
+}
+
+func TestIngest_ARebuildGivesAChangedDefaultOnlyToTheRowsWhoseRecordsLackTheField(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		t.Run(fmt.Sprint("restarts ", restarts), func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				first := r.changeDefault(func() {
+					r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Drop: []string{"secret"}, Rename: map[string]string{"total": "sum"}}))
+				})
+				if restarts {
+					r.Stop()
+					r.start()
+				}
+				r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
+				r.produce(0, first+"\x08\x08\x02d")
+				require.Empty(t, r.warnings())
+				require.Equal(t, []string{
+					`{"id":1,"sum":1,"currency":"NOK"}`, `{"id":2,"sum":2,"currency":"USD"}`, `{"id":3,"sum":3,"currency":"EUR"}`, `{"id":4,"sum":4,"currency":"NOK"}`,
+				}, r.jsonRows())
+				rows := r.jsonRows()
+				r.rebuild(protocol.RebuildIngestion{AllowLoss: true}, "{}", protocol.RebuildDone)
+				require.Equal(t, rows, r.jsonRows(), "the rename and the drop outlast every rebuild")
+			})
+		})
+	}
+}
+
+func TestIngest_GoesOnWithTheFormerDefaultOnceThatIsAccepted(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
-		withCurrency := func(currency string) string {
-			return r.register("t-value", idAndTotal+`,{"name":"currency","type":"string","default":"`+currency+`"}`)
-		}
-		r.produce(0, r.register("t-value", idAndTotal)+"\x02\x02", withCurrency("USD")+"\x04\x04\x06EUR")
-		r.create(protocol.IngestionSpec{})
+		first := r.changeDefault(func() {})
+		r.must(r.tables.AcceptIngestion(r.ctx, "i"))
+		r.produce(0, first+"\x08\x08\x02d")
 		require.Empty(t, r.warnings())
-		r.produce(0, withCurrency("NOK")+"\x06\x06\x06EUR")
-		require.Contains(t, r.warnings(), "another default")
+		require.Equal(t, []string{`{"currency":"USD"}`, `{"currency":"USD"}`, `{"currency":"EUR"}`, `{"currency":"USD"}`}, r.read("rows", "currency"))
+	})
+}
 
-		followed := arrowcast.WithDefault(columns(t, "currency string").Field(0), arrowcast.Default{JSON: `"NOK"`})
-		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: protocol.Schema{Schema: arrow.NewSchema([]arrow.Field{followed}, nil)}}))
+func TestIngest_OnlyWarnsOfADefaultThatItsColumnNeverHad(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.must(r.tables.CreateTable(r.ctx, "rows", columns(t, "id int64, total int64, currency string").Schema, protocol.Options{}))
+		first := r.register("t-value", idAndTotal)
+		for _, currency := range []string{"USD", "NOK"} {
+			r.register("t-value", idAndTotal+`,{"name":"currency","type":"string","default":"`+currency+`"}`)
+		}
+		r.create(protocol.IngestionSpec{})
+		r.produce(0, first+"\x02\x02")
+		require.Contains(t, r.warnings(), "another default")
 		r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
 		require.Empty(t, r.warnings())
-		require.Contains(t, r.jsonRows(), `{"id":1,"total":1,"currency":"NOK"}`)
+		require.Equal(t, []string{`{"id":1,"total":1,"currency":"NOK"}`}, r.jsonRows())
 	})
 }
 
@@ -488,6 +495,9 @@ func TestIngest_ReadsWarnOfANewColumnThatTheSourceMayHaveComputed(t *testing.T) 
 		"named serial": {`"type":"int32","default":0,"parameters":{"__debezium.source.column.type":"SERIAL"}`, "2", "null", true},
 		"now":          {`"type":"int64","name":"io.debezium.time.MicroTimestamp","default":0`, "2", "null", true},
 		"epoch":        {`"type":"int64","name":"io.debezium.time.MicroTimestamp","default":0`, "0", "null", true},
+		"optional":     {`"type":"int32","optional":true`, "2", "null", false},
+		"identity":     {`"type":"int32","optional":false`, "2", "null", true},
+		"not null":     {`"type":"int32","optional":false,"default":7`, "2", "7", false},
 		"random text":  {`"type":"string","default":""`, `"x"`, `""`, true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -16,12 +16,15 @@ import (
 // Defaults go both ways. A decoded field says what its schema's default is, so that a table which gains the field gives its older rows
 // that value. And JSON that lacks a key gets the default of the column that is expected there.
 
-// These keys of a decoded field's metadata are "true" if a table cannot follow the default in the latest version of its schema.
+// These keys of a decoded field's metadata say that a table's older rows may lack the values which the latest schema gives them.
 const (
 	// MetaDefaultUnfit means that no table can keep the default, as when it exceeds [arrowcast.MaxDefaultBytes].
 	MetaDefaultUnfit = "tidemark.default_unfit"
-	// MetaDefaultDiffers means that the rows of records which lack the field may have another value.
+	// MetaDefaultDiffers means that the rows of records which lack the field may have another value. It holds the JSON of the latest
+	// default, which is empty if that is null or unfit.
 	MetaDefaultDiffers = "tidemark.default_differs"
+	// MetaRequired means that the schema takes no null for the field. Avro has it only with [Destination.MarksAllDefaults].
+	MetaRequired = "tidemark.required"
 )
 
 // maxAvroDefaultBytes bounds the encoding of a default that records get.
@@ -109,7 +112,7 @@ func (c *avroCompiler) withDoubts(f arrow.Field, member avroMember, at place, de
 	first := slices.IndexFunc(member.fields.versions, func(f *avrotype.Field) bool { return f != nil })
 	hasChanged = hasChanged || !member.fields.versions[first].HasDefault
 	if at.column != nil && ((err != nil && latest.Default != nil) || (hasChanged && at.defaultJSON != constant.JSON)) {
-		f = arrowcast.WithMetadata(f, MetaDefaultDiffers, "true")
+		f = arrowcast.WithMetadata(f, MetaDefaultDiffers, constant.JSON)
 	}
 	return f
 }
@@ -137,6 +140,10 @@ func (c *avroCompiler) member(records lineage[*avrotype.Type], member avroMember
 	n := c.node(member.name, member.types, at, depth)
 	if isMarked {
 		n.column.field = c.withDoubts(withDefault(n.column.field, d.constant), member, at, depth)
+	}
+	isNull := func(branch *avrotype.Type) bool { return !notNull(branch) }
+	if isMarked && c.guide.to.MarksAllDefaults && !slices.ContainsFunc(branchesOf(member.types.own()), isNull) {
+		n.column.field = arrowcast.WithMetadata(n.column.field, MetaRequired, "true")
 	}
 	if member.absent {
 		return &avroNode{kind: avroDefault, column: n.column, children: []*avroNode{n}, value: d.value}

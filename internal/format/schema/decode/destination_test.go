@@ -83,6 +83,16 @@ func TestAFieldOfALaterVersionIsLeftOutOfFixedColumns(t *testing.T) {
 	}})
 }
 
+func TestAvroFieldsThatTakeNoNullAreMarked(t *testing.T) {
+	r := registryOf(t, schema.Avro, recordOf(typed(`"int"`)+`,{"name":"w","type":["null","int"]}`))
+	d := decode.New(r, decode.Options{})
+	d.SetDestination(decode.Destination{MarksAllDefaults: true})
+	run, err := d.Next(t.Context(), []decode.Record{r.json(t, 1, "", `{"v":1,"w":2}`)})
+	require.NoError(t, err)
+	require.Contains(t, run.Rows.Schema().Field(0).Metadata.Keys(), decode.MetaRequired)
+	require.NotContains(t, run.Rows.Schema().Field(1).Metadata.Keys(), decode.MetaRequired)
+}
+
 func TestProtobufVersionsShareTheirColumns(t *testing.T) {
 	renamed := []string{`int32 v = 1;`, `int32 w = 1; string d = 2; optional int32 o = 3;`}
 	reused := []string{`int32 v = 1;`, `int32 other = 2;`, `int32 w = 1;`}

@@ -41,6 +41,8 @@ type Batch struct {
 	Unmatched int64
 	// Caveats says why the rows may differ from the source's.
 	Caveats []Caveat
+	// ChangedDefaults are those with which a rebuild ends the caveat [OtherDefault].
+	ChangedDefaults []ChangedDefault
 
 	primaryKey []string
 }

@@ -36,6 +36,7 @@ func (c *Converter) findCaveats(changes *Changes, b *Batch) {
 	}
 	if doubts := changes.types.doubts; doubts != nil && doubts.differs {
 		b.AddCaveat(OtherDefault)
+		b.ChangedDefaults = doubts.changed
 	}
 	if changes.ContradictsTruncation {
 		b.AddCaveat(TruncationOrder)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/jsonscan"
 	"github.com/tidemark-io/tidemark/internal/format/schema/decode"
 )
@@ -62,6 +63,7 @@ type connectSchema struct {
 	Field      string            `json:"field"`
 	Name       string            `json:"name"`
 	Parameters map[string]string `json:"parameters"`
+	Optional   *bool             `json:"optional"`
 	Default    json.RawMessage   `json:"default"`
 	Fields     []connectSchema   `json:"fields"`
 	Items      *connectSchema    `json:"items"`
@@ -126,6 +128,9 @@ func (s *connectSchema) field(name string, depth int) (f arrow.Field, err error)
 				return f, err
 			}
 			fields[i] = decode.WithJSONDefault(fields[i], child.Default)
+			if child.Optional != nil && !*child.Optional {
+				fields[i] = arrowcast.WithMetadata(fields[i], decode.MetaRequired, "true")
+			}
 		}
 		f.Type = arrow.StructOf(fields...)
 	case s.Type == "array":

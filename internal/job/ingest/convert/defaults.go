@@ -42,13 +42,17 @@ func mayBeComputed(written arrow.Field, values arrow.Array, isTime bool) bool {
 	return true
 }
 
-// HasUnsureDefault reports whether the default of a column may not be what the source's older rows have.
+// HasUnsureDefault reports whether the default of a column may not be what the source's older rows have. That includes a column that
+// takes no null and has no default: an identity column, or one whose default the migration has dropped again.
 func (e *Event) HasUnsureDefault(name string) bool {
 	if e.written == nil || !e.written.Schema().HasField(name) {
 		return false
 	}
 	at := e.written.Schema().FieldIndices(name)[0]
 	f := e.written.Schema().Field(at)
+	if f.Metadata.FindKey(decode.MetaRequired) >= 0 && arrowcast.DefaultOf(f).JSON == "" {
+		return true
+	}
 	logical, _ := f.Metadata.GetValue(decode.MetaConnectName)
 	isTime := strings.HasPrefix(logical, "io.debezium.time.") || isTemporal(f.Type) // other databases have a stand-in only for those
 	return (isTime || e.MayBeFromPostgreSQL()) && mayBeComputed(f, e.written.Column(at), isTime)
@@ -58,6 +62,7 @@ func (e *Event) HasUnsureDefault(name string) bool {
 type defaultDoubts struct {
 	unfit   string // the path of such a field that the table lacks, or empty
 	differs bool
+	changed []ChangedDefault
 }
 
 // note does nothing if d is nil.

@@ -88,6 +88,9 @@ func (l logicalTypes) rows(rows arrow.RecordBatch) (arrow.RecordBatch, error) {
 	if err != nil {
 		return nil, err
 	}
+	if l.doubts != nil && l.doubts.differs && l.table != nil {
+		l.doubts.changed = MergeDefaults(l.doubts.changed, findChangedDefaults(rows.Schema().Fields(), l.table.Fields(), nil))
+	}
 	return asRows(data), nil
 }
 

@@ -1,0 +1,53 @@
+package ingest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/job/tablejob"
+	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/tableclient/protocol"
+)
+
+// A later version of an Avro schema can change a field's default, which changes what older records mean. A stored row does not say
+// whether its record lacked the field, so only a rebuild from the topic can follow. That needs all records, ends a lake's history and
+// repeats the rows to the table's consumers, so the ingestion waits until a person has chosen it or accepted the former default.
+
+// checkDefaults returns the error that a batch waits with, and notes in the progress what either decision needs. A field without a
+// default in the table, as all of 0.11.0 are, only makes reads warn. So does a refill, since its successor waits instead.
+func (w *worker) checkDefaults(changed []convert.ChangedDefault) error {
+	at := slices.IndexFunc(changed, func(d convert.ChangedDefault) bool { return d.Former != "" })
+	if at < 0 || w.def.Refills != "" || w.def.resolved().Caveats[convert.OtherDefault] == acceptedForGood {
+		return nil
+	}
+	w.tracker.update(func(p *progress) {
+		p.ChangedDefaults = convert.MergeDefaults(p.ChangedDefaults, changed)
+		if p.Caveats[convert.OtherDefault] == 0 {
+			p.addCaveats(convert.OtherDefault)
+		}
+	})
+	return tablejob.Lasting(fmt.Errorf("the latest schema has changed the default of %q; 'tidemark ingest rebuild %s' gives the new one to the "+
+		"rows whose records lack the field, and 'tidemark ingest accept %[2]s' keeps the table's defaults", strings.Join(changed[at].Path, "."), w.def.Name))
+}
+
+// addChangedDefaults gives the columns of a rebuild the latest defaults. It leaves out those that the rebuild changes otherwise. The
+// refill finds their defaults again.
+func (rf *Refills) addChangedDefaults(d *definition, shape *protocol.Reshape) error {
+	p, err := rf.progresses.of(d)
+	t := rf.definitions.tableOf(d)
+	if err != nil || t == nil || rf.o.Meta.View().Level() < meta.LevelRelease0120 {
+		return err
+	}
+	given := joinSchemas(shape.Types, shape.Add)
+	columns := slices.DeleteFunc(convert.ColumnsWithDefaults(t.Newest().Schema, p.ChangedDefaults), func(f arrow.Field) bool {
+		return slices.Contains(shape.Drop, f.Name) || shape.Rename[f.Name] != "" || (given.Schema != nil && given.HasField(f.Name))
+	})
+	if len(columns) > 0 {
+		shape.Types = joinSchemas(shape.Types, protocol.Schema{Schema: arrow.NewSchema(columns, nil)})
+	}
+	return nil
+}
