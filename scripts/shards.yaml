@@ -719,7 +719,14 @@ shards:
     about: the last release is built and run, and at night every release
     steps:
       - tests: [interop/compat]
-        except: [interop/compat/dbt_test.go]
+        except: [interop/compat/dbt_test.go, interop/compat/python_test.go]
+        flags: -parallel 4
+        nightly: COMPAT_RELEASES=all
+
+  - name: compat-python
+    about: the last release's Python package passes its own tests against this server, and at night every release's
+    steps:
+      - tests: [interop/compat/python_test.go]
         flags: -parallel 4
         nightly: COMPAT_RELEASES=all
 

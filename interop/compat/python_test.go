@@ -43,6 +43,9 @@ func testPythonPackage(t *testing.T, released version) {
 	}
 	// It expects a purge to cost a paused view its totals of expired rows.
 	replaceInTest(t, filepath.Join(dir, "test_views.py"), "def test_a_paused_view_keeps_the_totals", "def former_a_paused_view_keeps_the_totals")
+	// It makes an ingestion fail by deleting its topic, which ends one that has caught up.
+	replaceInTest(t, filepath.Join(dir, "test_warnings.py"), "--wait; tidemark topic delete {name}; !",
+		"--wait; tidemark ingest pause {name}; echo 3 | tidemark produce {name}; tidemark topic delete {name}; tidemark ingest resume {name}; !")
 	tests := exec.CommandContext(t.Context(), sqlPython(t), append([]string{"-m", "unittest"}, modulesWithServer(t, dir)...)...)
 	tests.Dir = dir
 	tests.Env = append(clientEnvironment(s), "RESTART_URL="+restarts.URL, "PYTHONPATH="+filepath.Join(released.tree, "python", "src"),
