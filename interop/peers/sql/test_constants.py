@@ -13,6 +13,7 @@ import tidemark
 from peers.postgres.spellings import CONSTANTS, EXTREMES, SPELLINGS
 
 TEXTS = {kind: list(spellings) for kinds, spellings in SPELLINGS.items() for kind in kinds}
+TEXTS["bytea[]"] = ['{ab,""}']  # DuckDB's dialect refuses PostgreSQL's hex, which it would misread
 KINDS = list(dict.fromkeys([*TEXTS, *EXTREMES, *CONSTANTS]))
 
 
