@@ -94,6 +94,8 @@ type bucketWriter struct {
 	isUsed   bool // since Writer.sweptAt
 	// abandoned is set if the server may still read batches of this epoch from a broken stream.
 	abandoned bool
+	// delivered is how many of inFlight the stream has taken before it ended. An idle stream can end long before its next batch.
+	delivered int
 	// uncertain is how many of inFlight the bucket may have stored without an answer.
 	uncertain int
 	// refused means that inFlight is for the table that has replaced the bucket's own.
@@ -359,7 +361,9 @@ func (b *bucketWriter) transmit() {
 		frame, info := *b.inFlight[b.sent].frame, b.inFlight[b.sent].info
 		info.Sequence = new((b.sequence + int32(b.sent)) & math.MaxInt32)
 		frame.Metadata = flightrpc.JSON(info)
-		b.stream.Send(&frame)
+		if b.stream.Send(&frame) {
+			b.delivered = b.sent + 1
+		}
 	}
 }
 
@@ -478,7 +482,7 @@ func (w *Writer) attempt(b *bucketWriter, n int) error {
 			}
 			b.abandoned = true
 			if status.Code(err) != codes.NotFound && !isRefusedBySwap(err) {
-				b.uncertain = max(b.uncertain, b.sent)
+				b.uncertain = max(b.uncertain, b.delivered)
 			}
 			w.client.forget(b.bucket)
 			return err
@@ -489,6 +493,7 @@ func (w *Writer) attempt(b *bucketWriter, n int) error {
 		sent := b.inFlight[0]
 		b.inFlight[0], b.inFlight = sentBatch{}, b.inFlight[1:]
 		b.sent, b.sequence = b.sent-1, (b.sequence+1)&math.MaxInt32
+		b.delivered = max(b.delivered-1, 0)
 		b.uncertain = max(b.uncertain-1, 0)
 		w.bytes -= sent.frame.Size()
 		w.rows.Add(sent.rows)
@@ -512,6 +517,7 @@ func (w *Writer) connect(b *bucketWriter) error {
 		}
 		w.streams++
 		b.sent = 0
+		b.delivered = 0
 		return nil
 	})
 }

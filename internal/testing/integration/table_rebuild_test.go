@@ -119,15 +119,20 @@ func TestTable_RowsThatTheRebuiltTableCannotTakeAreAnError(t *testing.T) {
 }
 
 func TestTable_AnIdleWriterGoesOnAfterTheOldTableIsGone(t *testing.T) {
-	simulation.Run(t, func(t *testing.T) {
-		f := startTables(t)
-		f.create("n int64", protocol.Options{})
-		w := f.writer(tableclient.WriterOptions{})
-		require.NoError(t, errors.Join(w.Write(f.rows("n int64", "[1]")), w.Flush()))
-		require.NoError(t, f.DropTable(f.ctx, f.rebuild(protocol.Reshape{Buckets: 2}).OldTable))
-		require.NoError(t, errors.Join(w.Write(f.rows("n int64", "[2]")), w.Close()))
-		require.Equal(t, "[1] [2]", f.all())
-	})
+	for name, meanwhile := range map[string]func(*tableFixture){"with its stream": func(*tableFixture) {}, "after a restart": (*tableFixture).restart} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				f := startTables(t)
+				f.create("n int64", protocol.Options{})
+				w := f.writer(tableclient.WriterOptions{})
+				require.NoError(t, errors.Join(w.Write(f.rows("n int64", "[1]")), w.Flush()))
+				meanwhile(f)
+				require.NoError(t, f.DropTable(f.ctx, f.rebuild(protocol.Reshape{Buckets: 2}).OldTable))
+				require.NoError(t, errors.Join(w.Write(f.rows("n int64", "[2]")), w.Close()))
+				require.Equal(t, "[1] [2]", f.all())
+			})
+		})
+	}
 }
 
 func TestTable_AWriterDoesNotGoOnInAnUnrelatedTableOfTheName(t *testing.T) {

@@ -33,10 +33,11 @@ func (e *exchange) start(command any, schema *arrow.Schema) {
 	e.Send(first)
 }
 
-// Send sends a batch. A failure shows when its reply is read.
-func (e *exchange) Send(f *Frame) {
+// Send sends a batch. It returns false if the stream had ended, so that the server cannot get the batch. Any failure shows when its
+// reply is read.
+func (e *exchange) Send(f *Frame) (mayArrive bool) {
 	defer e.deadline().Stop()
-	_ = e.stream.SendMsg(f)
+	return !errors.Is(e.stream.SendMsg(f), io.EOF)
 }
 
 func (e *exchange) receive(message any) error {
