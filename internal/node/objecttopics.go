@@ -39,6 +39,7 @@ func (n *listenerStage) openForwarder() broker.Forwarder {
 	}
 	f := staging.New(staging.Options{
 		Node: n.config.NodeID, Rack: n.config.Rack, Cluster: n.clusterID, Log: n.log, View: n.meta.View,
+		CatchUp: n.meta.CatchUp, HasOldSettings: n.catalog.Outdated,
 		IsOn: func() bool { return n.catalog.NodeConfigs().All.Settings[backend.ZoneWrites] != "" },
 		Peer: n.peers.At, Dial: n.peers.DialKafka, Store: n.streams.RetryingBucket, MemoryBytes: n.memory.Bytes(memplan.ZoneWrites),
 	})

@@ -3,6 +3,7 @@ package node_test
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark-io/tidemark/internal/base/network"
+	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/metatest"
 	"github.com/tidemark-io/tidemark/internal/node"
 	"github.com/tidemark-io/tidemark/vfs"
@@ -21,6 +23,20 @@ type simulatedNode struct {
 	*node.Node
 	t       *testing.T
 	clients []*kgo.Client
+	// lagsBehind makes a node of a cluster miss the notifications of new metadata, after the next one.
+	lagsBehind atomic.Bool
+}
+
+type laggingBackend struct {
+	meta.Backend
+	lags *atomic.Bool
+}
+
+func (b laggingBackend) Notify() <-chan struct{} {
+	if b.lags.Load() {
+		return nil
+	}
+	return b.Backend.Notify()
 }
 
 func startSimulated(t *testing.T, disk vfs.FS, c node.Config) *simulatedNode {
@@ -40,9 +56,10 @@ func startSimulatedNodes(t *testing.T, disk vfs.FS, c node.Config, count int) (n
 	}
 	rack := c.Rack
 	for i := range count {
+		n := &simulatedNode{t: t}
 		var err error
 		if c.Cluster.Enabled {
-			c.Meta = metadata.Join()
+			c.Meta = laggingBackend{Backend: metadata.Join(), lags: &n.lagsBehind}
 		} else {
 			c.Meta, err = metadata.Open()
 		}
@@ -52,7 +69,6 @@ func startSimulatedNodes(t *testing.T, disk vfs.FS, c node.Config, count int) (n
 			c.Rack = fmt.Sprint(rack, c.NodeID)
 		}
 		c.DataDir = fmt.Sprint("data", c.NodeID)
-		n := &simulatedNode{t: t}
 		n.Node, err = node.Open(t.Context(), c)
 		require.NoError(t, err)
 		t.Cleanup(n.stop)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -204,6 +205,36 @@ func TestAClientIsToldTheSameLeadersWhateverItAsks(t *testing.T) {
 
 		require.Equal(t, map[int32]bool{1: true}, u.leaders())
 		require.Equal(t, map[int32]bool{1: true}, u.leadersAmong(nil), "in a list of all topics")
+	})
+}
+
+func TestANodeThatLagsSendsNoProducerBackToItsFormerProxy(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		z := startZonesWithWrites(t, 3)
+		u := z.proxied(1)
+		require.Equal(t, map[int32]bool{1: true}, u.leaders())
+		for _, n := range z.nodes {
+			n.lagsBehind.Store(true)
+		}
+		z.set(backend.ZoneTools, "monitor") // the last change that is notified
+		require.NoError(t, z.u.setForCluster(backend.ZoneWrites, "other"))
+		var asks sync.WaitGroup
+		for node := range 3 {
+			asks.Go(func() {
+				req := kmsg.NewPtrMetadataRequest()
+				req.Topics = []kmsg.MetadataRequestTopic{{Topic: new("t")}}
+				resp, err := req.RequestWith(u.ctx, u.client.Broker(node+1))
+				if !assert.NoError(t, err) {
+					return
+				}
+				var leaders []int32
+				for _, p := range resp.Topics[0].Partitions {
+					leaders = append(leaders, p.Leader)
+				}
+				assert.ElementsMatch(t, []int32{1, 2, 3}, leaders, "according to node %d", node+1)
+			})
+		}
+		asks.Wait()
 	})
 }
 

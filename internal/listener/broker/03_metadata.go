@@ -55,6 +55,7 @@ const operationsNotAsked int32 = -1 << 31
 const autoCreateTimeout = 10 * time.Second
 
 func (c *call) metadata(req *kmsg.MetadataRequest) (answer, error) {
+	c.catchUpForProxies()
 	b := c.server.backend
 	resp := kmsg.NewPtrMetadataResponse()
 	for _, n := range b.Nodes(c.conn.info.Via) {

@@ -33,6 +33,8 @@ type Forwarder interface {
 	// Others returns the other live nodes, and Peer a way to send single requests to one.
 	Others() []int32
 	Peer(node int32) kmsg.Requestor
+	// CatchUp returns once this node has the metadata and the settings that any other had at the call, or gives up after a moment.
+	CatchUp(ctx context.Context)
 	// Connect returns a new upstream without waiting. The caller closes it.
 	Connect(leader int32) backend.Upstream
 	// Load returns a copy of the staged batch at a place that an upstream has put into [kafkaext.StagedTag].

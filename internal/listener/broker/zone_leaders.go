@@ -85,6 +85,14 @@ func (z zonedClient) isProxiedHere(t *backend.Topic, index int32) bool {
 	return p.Leader != self && z.leaderOf(p) == self
 }
 
+// catchUpForProxies precedes an answer to Metadata. A leader's epoch lets a client ignore an outdated leader, but nothing marks an
+// outdated proxy. A producer that returned to one would overtake its own batches, which wait on the new path (produce_paths.go).
+func (c *call) catchUpForProxies() {
+	if c.zoned().zone != "" {
+		c.server.options.Forwarder.CatchUp(c.conn.reading)
+	}
+}
+
 // nameProxies replaces the leaders in a response.
 func (c *call) nameProxies(resp *kmsg.MetadataResponse) {
 	z := c.zoned()

@@ -19,6 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark-io/tidemark/internal/base/backoff"
 	"github.com/tidemark-io/tidemark/internal/base/budget"
 	"github.com/tidemark-io/tidemark/internal/base/ratelog"
 	"github.com/tidemark-io/tidemark/internal/base/readcache"
@@ -34,6 +35,9 @@ type Options struct {
 	Cluster string // is part of the objects' keys
 	Log     *slog.Logger
 	View    func() *meta.State
+	// CatchUp is [meta.Log.CatchUp]. HasOldSettings reports whether the node has yet to apply the settings of a state.
+	CatchUp        func(context.Context) error
+	HasOldSettings func(*meta.State) bool
 	// IsOn reports whether any topic has writes in the zone.
 	IsOn func() bool
 	Peer func(node int32) kmsg.Requestor
@@ -121,6 +125,22 @@ func (f *Forwarder) Others() (nodes []int32) {
 		}
 	}
 	return nodes
+}
+
+const (
+	// maxCatchUp is what a client waits while the metadata store is away. No proxy changes then.
+	maxCatchUp           = time.Second
+	settingsPollInterval = 2 * time.Millisecond
+)
+
+// CatchUp implements broker.Forwarder.
+func (f *Forwarder) CatchUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, maxCatchUp)
+	defer cancel()
+	err := f.o.CatchUp(ctx)
+	for err == nil && f.o.HasOldSettings(f.o.View()) {
+		err = backoff.Sleep(ctx, settingsPollInterval)
+	}
 }
 
 // Peer implements broker.Forwarder.
