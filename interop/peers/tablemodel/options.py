@@ -8,6 +8,7 @@ Group = dict[str, dict[str, Any]]  # a table has at most one feature of a group.
 
 SOURCES: Group = {"writer": {}, "json": {}, "debezium": {}, "capture": {}}
 HOUR_MS = 3_600_000
+CENTURY_MS = 100 * 365 * 24 * HOUR_MS
 KEY = {"primary_key": ["id"]}
 RULES: Group = {
     "log": {},
@@ -35,6 +36,8 @@ SWITCHES: Group = LAKE_SWITCHES | {
     "buckets": {"buckets": 2},
     "bucket key": {"bucket_key": ["id"]},
     "retention": {"retention_ms": 24 * HOUR_MS, "retention_bytes": 1 << 30},  # under which no row may go
+    "row TTL": {"row_ttl_ms": CENTURY_MS},  # likewise
+    "row TTL by column": {"row_ttl_ms": CENTURY_MS, "row_ttl_column": "seen"},
     "add columns": {"add_columns": True},
     "soft deletes": {},  # a setting of the ingestion or capture
 }
@@ -47,6 +50,7 @@ def is_valid(features: Features) -> bool:
         "debezium" in features and bool(features & {"log", "aggregate"}),
         "lake" not in features and bool(features & LAKE_SWITCHES.keys()),
         "log retention" in features and "log" not in features,
+        bool(features & {"row TTL", "row TTL by column"}) and bool(features & {"log", "capture"}),
         "soft deletes" in features and ("writer" in features or "last" not in features),
     ]
     return not any(excluded)
