@@ -71,8 +71,20 @@ def rebuild(t: Table, reshape: Callable[[list[Row]], Iterable[Row]] = list, rule
     return True
 
 
+def erase_errors(t: Table) -> None:
+    """Comes before a drop, which is refused while rejected records have the column."""
+    if not isinstance(t.source, JSON):
+        return
+    ingestion = t.source.catch_up()
+    with suppress(tidemark.NotFoundError):  # no record was rejected
+        name = t.servers.action("describe_table", name=ingestion["errors_table"])["name"]
+        t.servers.db.sql(f"delete from {name}").fetchall()
+        t.servers.action("purge_table", name=name)
+
+
 def alter_columns(t: Table) -> None:
     del t.columns["note"], t.columns["obsolete"]
+    erase_errors(t)
     with t.reshaping(renaming(note="memo", obsolete=None)):
         if isinstance(t.source, Capture):
             t.source.sql("alter table t rename note to memo; alter table t drop obsolete, add tag text, alter size type float8")
@@ -139,6 +151,7 @@ def rebuild_partitions(t: Table) -> None:
 def rebuild_columns(t: Table) -> None:
     columns = dict(t.columns)
     del t.columns["secret"], t.columns["city"], t.columns["price"]
+    erase_errors(t)
     if isinstance(t.source, Debezium):  # an event that loses and gains columns at once would wait for a person
         t.write()
         t.source.wait()
