@@ -75,11 +75,20 @@ def erase_errors(t: Table) -> None:
     """Comes before a drop, which is refused while rejected records have the column."""
     if not isinstance(t.source, JSON):
         return
-    ingestion = t.source.catch_up()
-    with suppress(tidemark.NotFoundError):  # no record was rejected
-        name = t.servers.action("describe_table", name=ingestion["errors_table"])["name"]
-        t.servers.db.sql(f"delete from {name}").fetchall()
-        t.servers.action("purge_table", name=name)
+    name = t.source.catch_up()["errors_table"]
+    try:
+        t.servers.action("describe_table", name=name)
+    except tidemark.NotFoundError:  # no record was rejected
+        return
+
+    def is_empty() -> bool:
+        with suppress(tidemark.AbortedError, tidemark.UnavailableError):  # an outage
+            t.servers.db.sql(f"delete from {name}").fetchall()
+            return True
+        return False
+
+    t.until("the errors are deleted", is_empty)
+    t.servers.action("purge_table", name=name)
 
 
 def alter_columns(t: Table) -> None:
