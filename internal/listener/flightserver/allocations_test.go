@@ -1,3 +1,5 @@
+//go:build !race
+
 package flightserver
 
 import (
@@ -20,7 +22,7 @@ import (
 )
 
 // allocated returns what this module's code, with the libraries that it calls, has allocated so far. It leaves out the copies that
-// the store in memory keeps, and gRPC's frames and zstd's tables: those come from a sync.Pool, which drops items under the race detector.
+// the store in memory keeps, and gRPC's frames and zstd's tables: those come from a sync.Pool, which a collection empties.
 func allocated() (bytes, objects int64) {
 	runtime.GC() // publishes the profile
 	var records []runtime.MemProfileRecord
