@@ -17,6 +17,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/objstore"
@@ -74,6 +76,8 @@ type model struct {
 	tables []*table
 	// acknowledged counts the statements that have replaced a table, refused those that have failed, and unanswered the others.
 	acknowledged, refused, unanswered atomic.Int64
+	// faultSteps rises at the start and at the end of each fault, so it is odd during one.
+	faultSteps atomic.Int64
 }
 
 // Run creates its tables in the default database, and returns after the last fault and a check of all tables, lakes and views.
@@ -101,7 +105,9 @@ func Run(t *testing.T, o Options) {
 	for _, fault := range o.Faults {
 		m.awaitStatements()
 		time.Sleep(time.Duration(random.IntN(200)) * time.Millisecond) // chooses the step that the fault interrupts
+		m.faultSteps.Add(1)
 		fault()
+		m.faultSteps.Add(1)
 	}
 	m.awaitStatements()
 	stop()
@@ -156,7 +162,8 @@ func (m *model) awaitStatements() {
 
 // write keeps one writer open until running ends.
 func (m *model) write(running context.Context, t *table, owner int64) error {
-	w, err := m.flight.NewWriter(m.ctx, t.name, tableclient.WriterOptions{RetryTimeout: patience})
+	options := tableclient.WriterOptions{RetryTimeout: patience}
+	w, err := m.flight.NewWriter(m.ctx, t.name, options)
 	if err != nil {
 		return err
 	}
@@ -164,7 +171,21 @@ func (m *model) write(running context.Context, t *table, owner int64) error {
 	send := func() error {
 		id := int64(len(*written))
 		*written = append(*written, row{id: id, owner: owner, part: id % parts})
-		return errors.Join(w.Write(arrowtest.Rows(m.t, arrowtest.Schema(columns), (*written)[id].String())), w.Flush())
+		rows := arrowtest.Rows(m.t, arrowtest.Schema(columns), (*written)[id].String())
+		stepsBefore := m.faultSteps.Load()
+		err := errors.Join(w.Write(rows), w.Flush())
+		metFault := stepsBefore%2 == 1 || m.faultSteps.Load() != stepsBefore
+		if status.Code(err) != codes.NotFound || !metFault {
+			return err
+		}
+		// A recovery has undone the swap that the writer had followed. The lost table had no row of it, or the check will show that.
+		_ = w.Close() // it repeats the error
+		reopened, err := m.flight.NewWriter(m.ctx, t.name, options)
+		if err != nil {
+			return err
+		}
+		w = reopened
+		return errors.Join(w.Write(rows), w.Flush())
 	}
 	err = send()
 	for err == nil && running.Err() == nil {
