@@ -83,7 +83,7 @@ const leftAge = 24 * time.Hour
 type probe struct {
 	ctx    context.Context
 	store  Store
-	folder string // of all its objects
+	folder string // of the objects that it lists
 	key    string
 	// nested is put after key and listed before it, and makes a store with folders show one.
 	nested string
@@ -157,7 +157,8 @@ func (p *probe) inOrder(steps ...probeStep) error {
 
 func (p *probe) putFirst() error { return p.store.Put(p.ctx, p.key, []byte("tidemark-first")) }
 
-func (p *probe) uploadKey() string { return p.key + "-upload" }
+// uploadKey lies beside the folder, so that nothing changes there while it is listed.
+func (p *probe) uploadKey() string { return strings.TrimSuffix(p.folder, "/") + "-upload" }
 
 // try makes a step, and once more after a pause if it was throttled. Testing a condition takes a second write to a key, which R2 and
 // GCS refuse within a second of the first; a new probe would fare no better.
@@ -223,7 +224,6 @@ func (p *probe) list() error {
 	if err != nil {
 		return err
 	}
-	listed = slices.DeleteFunc(listed, func(o Info) bool { return o.Key == p.uploadKey() }) // which may be there by now
 	if p.inAnyOrder {
 		slices.SortFunc(listed, func(a, b Info) int { return strings.Compare(a.Key, b.Key) })
 	}
