@@ -103,7 +103,7 @@ func decide(f facts) (why reason.Reason, stays bool) {
 	switch {
 	case slices.ContainsFunc(f.doubts, f.hasNewer), f.forgottenUntilMs > 0 && f.forgottenUntilMs >= f.producedMs:
 		return reason.Newf(reason.OrderUnknown,
-			"not replayed: its key could not be compared with those of later records, which were stored under other settings"+reason.RebuildHint), true
+			"not replayed: its key could not be compared with those of later records, which may have been stored under other settings"+reason.RebuildHint), true
 	case !f.inTopic:
 		return reason.Newf(reason.OrderUnknown, "not replayed: the topic no longer has it, so a newer record of its key may be gone too"), true
 	case f.unknownUntilMs > 0 && f.unknownUntilMs >= f.producedMs:

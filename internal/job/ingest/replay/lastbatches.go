@@ -17,26 +17,29 @@ import (
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
-// Releases before 0.12.0 changed an ingestion's settings without a trace, so a record of their time may have had another key than any
-// known settings give it. The changelog shows that: a batch then changes a key more often than its records seem to.
+// Releases before 0.12.0 changed an ingestion's settings without a trace, so a record of their time may have had any key. The changelog
+// tells only which batch has changed a key last. So a candidate stays if that batch has any newer record.
 
 // lastBatch is the latest batch of that time in which the ingestion has changed a key.
 type lastBatch struct {
-	ranges   []protocol.SourceRange
-	storedMs int64
-	// unexplained counts its changes of the key, less its records that give the key.
-	unexplained int
+	ranges []protocol.SourceRange
 	// deletes means that one of the changes is a delete.
 	deletes bool
 }
 
-// lastBatches is by the keys of candidates.
-type lastBatches map[string]*lastBatch
+// lastBatches has those of a sweep's candidates.
+type lastBatches struct {
+	byKey map[string]*lastBatch
+	// untilMs has for the last record of each range a time that no record of the range is newer than.
+	untilMs map[Position]int64
+	// newestMs has the greatest timestamp that was shown of each partition.
+	newestMs map[int32]int64
+}
 
 // lastBatches reads the changelog, and before it those of the tables that this one was copied from. One that is gone or trimmed is
 // a gap, which [changelog.readAll] notes.
-func (c *changelog) lastBatches(ctx context.Context) (lastBatches, error) {
-	found := lastBatches{}
+func (c *changelog) lastBatches(ctx context.Context) (*lastBatches, error) {
+	found := &lastBatches{byKey: map[string]*lastBatch{}, untilMs: map[Position]int64{}, newestMs: map[int32]int64{}}
 	if c.job.UnrecordedUntilMs <= c.sinceMs() {
 		return found, nil
 	}
@@ -52,15 +55,19 @@ func (c *changelog) lastBatches(ctx context.Context) (lastBatches, error) {
 	return found, c.findLastBatches(ctx, c.table, found)
 }
 
-func (c *changelog) findLastBatches(ctx context.Context, table *tablecatalog.Table, found lastBatches) error {
+func (c *changelog) findLastBatches(ctx context.Context, table *tablecatalog.Table, found *lastBatches) error {
+	isComparable := haveSameKey(table, c.table)
 	return c.eachBucket(ctx, table, func(ctx context.Context, _ routing.Target, bucket protocol.Bucket) error {
 		return c.scan(ctx, table, bucket, flightrpc.Selection{Timestamp: new(c.sinceMs())}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
 			isOwn := b.Info.Source != c.job.State.Run && slices.Contains(c.job.OwnSources, b.Info.Source)
-			if rows.NumRows() == 0 || !isOwn {
+			switch {
+			case rows.NumRows() == 0 || !isOwn:
 				return true, nil
-			}
-			if b.Info.CommitTimestamp >= c.job.UnrecordedUntilMs {
+			case b.Info.CommitTimestamp >= c.job.UnrecordedUntilMs:
 				return false, nil
+			case !isComparable:
+				c.sawGap(b.Info.CommitTimestamp)
+				return true, nil
 			}
 			keys := rowcodec.NewKeys(rows, table.Options.PrimaryKey)
 			var key []byte
@@ -75,51 +82,60 @@ func (c *changelog) findLastBatches(ctx context.Context, table *tablecatalog.Tab
 	})
 }
 
-func (all lastBatches) sawChange(key string, b tableservice.Batch, deletes bool) {
-	last := all[key]
-	if last == nil || !slices.Equal(last.ranges, b.Info.SourceRanges) {
-		last = &lastBatch{ranges: slices.Clone(b.Info.SourceRanges), storedMs: b.Info.CommitTimestamp}
-		all[key] = last
+// haveSameKey reports whether the primary keys of two tables have the same columns and types.
+func haveSameKey(a, b *tablecatalog.Table) bool {
+	typeIn := func(t *tablecatalog.Table, name string) arrow.DataType {
+		fields, _ := t.Newest().Schema.FieldsByName(name)
+		return fields[0].Type
 	}
-	last.unexplained++
+	return slices.EqualFunc(a.Options.PrimaryKey, b.Options.PrimaryKey, func(inA, inB string) bool {
+		return inA == inB && arrow.TypeEqual(typeIn(a, inA), typeIn(b, inB))
+	})
+}
+
+func (all *lastBatches) sawChange(key string, b tableservice.Batch, deletes bool) {
+	last := all.byKey[key]
+	if last == nil || !slices.Equal(last.ranges, b.Info.SourceRanges) {
+		last = &lastBatch{ranges: slices.Clone(b.Info.SourceRanges)}
+		all.byKey[key] = last
+		for _, r := range last.ranges {
+			all.untilMs[lastOf(r)] = b.Info.CommitTimestamp // unless the topic still has the record
+		}
+	}
 	last.deletes = last.deletes || deletes
 }
 
-// firstOffsets lowers the offsets from which partitions are read, so that all records of the batches are shown.
-func (all lastBatches) firstOffsets(first map[int32]int64) map[int32]int64 {
-	for _, last := range all {
+func lastOf(r protocol.SourceRange) Position { return Position{Partition: r.Partition, Offset: r.Last} }
+
+// firstOffsets lowers the offsets from which partitions are read, so that the last record of each range is shown.
+func (all *lastBatches) firstOffsets(first map[int32]int64) map[int32]int64 {
+	for _, last := range all.byKey {
 		for _, r := range last.ranges {
-			if offset, known := first[r.Partition]; !known || r.First < offset {
-				first[r.Partition] = r.First
+			if offset, known := first[r.Partition]; !known || r.Last < offset {
+				first[r.Partition] = r.Last
 			}
 		}
 	}
 	return first
 }
 
-// sawRecord takes a record of the topic that is no error.
-func (all lastBatches) sawRecord(record *convert.Record, keys storedKeys) {
-	hasRecord := func(r protocol.SourceRange) bool {
-		return r.Partition == record.Partition && r.First <= record.Offset && record.Offset <= r.Last
+// sawRecord takes the records of each partition in their order. Those before the first are older than every candidate.
+func (all *lastBatches) sawRecord(record *convert.Record) {
+	if len(all.byKey) == 0 {
+		return
 	}
-	for _, changes := range [][]change{keys.certain, keys.doubtful} {
-		for _, c := range changes {
-			if last := all[c.key]; last != nil && slices.ContainsFunc(last.ranges, hasRecord) {
-				last.unexplained--
-			}
-		}
+	newestMs := max(all.newestMs[record.Partition], record.Timestamp)
+	all.newestMs[record.Partition] = newestMs
+	if _, endsRange := all.untilMs[positionOf(record)]; endsRange {
+		all.untilMs[positionOf(record)] = newestMs
 	}
 }
 
-// noteDoubts follows the topic. Any record of its batch may have made a change that none explains.
-func (all lastBatches) noteDoubts(h *history) {
-	for key, last := range all {
-		if last.unexplained <= 0 {
-			continue
-		}
+// noteDoubts follows the topic.
+func (all *lastBatches) noteDoubts(h *history) {
+	for key, last := range all.byKey {
 		for _, r := range last.ranges {
-			at := Position{Partition: r.Partition, Offset: r.Last}
-			h.noteDoubt(change{key: key, deletes: last.deletes}, recordChange{Position: at, timeMs: last.storedMs})
+			h.noteDoubt(change{key: key, deletes: last.deletes}, recordChange{Position: lastOf(r), timeMs: all.untilMs[lastOf(r)]})
 		}
 	}
 }

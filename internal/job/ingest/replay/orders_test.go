@@ -58,8 +58,11 @@ func TestEveryOrderOfTwoReplaysAndAWriterKeepsNewerRows(t *testing.T) {
 		w.Prepare("three records are rejected, and a replay begins", func(ctx context.Context) {
 			r.produce(0, event{key: 1, value: `{"new":1}`, width: 1})
 			want[2] = r.produce(0, event{key: 2, value: `{"new":2}`, width: 1}).id
+			earlier := r.produce(0, event{key: 4, value: `{"old":4,"new":3}`, isHeld: true})
 			r.produce(0, event{key: 3, value: `{"new":3}`, width: 1})
-			want[3] = r.produce(0, event{key: 3, value: `{"old":3,"new":4}`}).id
+			later := r.produce(0, event{key: 3, value: `{"old":3,"new":4}`, isHeld: true})
+			require.NoError(w.T, r.append(ctx, ingestionSource, []*event{earlier, later}, nil))
+			want[3], want[4] = later.id, earlier.id
 			r.keyPaths = []string{"new"}
 			r.unrecordedUntilMs = math.MaxInt64
 			r.width = 1

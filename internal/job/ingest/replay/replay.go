@@ -11,7 +11,8 @@
 // says whether a record may be stored. The buckets themselves check what is written after the changelog was read.
 //
 // A later record may have been stored under other settings, which read another key from it. So the topic is decoded with each of
-// the settings that the ingestion has had. If none gives a record's key, the changelog tells which keys its batch has changed.
+// the settings that the ingestion has had. If none gives a record's key, or an earlier release stored it, the changelog tells which
+// keys its batch has changed.
 package replay
 
 import (

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -170,20 +171,41 @@ func TestARecordThatWasStoredUnderOtherSettingsIsNotReplaced(t *testing.T) {
 	}
 }
 
-// Release 0.11.0 has stored a batch with the key in "old". The settings that take it from "new" are the only known ones.
+// Release 0.11.0 has stored batches with the key in "old". The settings that take it from "new" are the only known ones.
 func TestARecordThatWasStoredUnderUnrecordedSettingsIsNotReplaced(t *testing.T) {
+	for name, firstKey := range map[string]int64{"another key": 7, "swapped keys": 8} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, keyed, func(r *rig) {
+				r.produce(0, event{key: 9, value: `{"old":9,"new":9}`})
+				first := r.produce(0, event{key: firstKey, value: fmt.Sprintf(`{"old":%d,"new":7}`, firstKey), isHeld: true})
+				replaced := r.produce(0, event{key: 7, value: `{"new":7}`, width: 1})
+				other := r.produce(0, event{key: 9, value: `{"new":9}`, width: 1})
+				later := r.produce(0, event{key: 7, value: `{"old":7,"new":8}`, isHeld: true})
+				require.NoError(r.t, r.append(r.ctx, ingestionSource, []*event{first, later}, nil))
+				r.unrecordedUntilMs = r.node.Now().UnixMilli() + 1
+				r.width = 1
+				r.keyPaths = []string{"new"}
+				r.replay()
+				require.Subset(r.t, r.rows(), map[int64]int64{7: later.id, 9: other.id})
+				require.Equal(r.t, reason.OrderUnknown, r.kept(r.state.Run)[replaced].Code)
+			})
+		})
+	}
+}
+
+func TestABacklogThatAnEarlierReleaseStoredLateKeepsOutOnlyOlderRecords(t *testing.T) {
 	withRig(t, keyed, func(r *rig) {
-		first := r.produce(0, event{key: 9, value: `{"old":9,"new":9}`, isHeld: true})
-		second := r.produce(0, event{key: 7, value: `{"old":7,"new":7}`, isHeld: true})
-		replaced := r.produce(0, event{key: 7, value: `{"new":7}`, width: 1})
-		other := r.produce(0, event{key: 9, value: `{"new":9}`, width: 1})
-		later := r.produce(0, event{key: 7, value: `{"old":7,"new":8}`, isHeld: true})
-		require.NoError(r.t, r.append(r.ctx, ingestionSource, []*event{first, second, later}, nil))
+		older := r.produce(1, event{key: 1, isHeld: true})
+		newer := r.produce(0, event{key: 1, width: 1})
+		replaced := r.produce(0, event{key: 2, width: 1})
+		later := r.produce(1, event{key: 2, value: `{"k":3}`, isHeld: true})
+		for _, e := range []*event{older, later} {
+			require.NoError(r.t, r.append(r.ctx, ingestionSource, []*event{e}, nil))
+		}
 		r.unrecordedUntilMs = r.node.Now().UnixMilli() + 1
 		r.width = 1
-		r.keyPaths = []string{"new"}
 		r.replay()
-		require.Equal(r.t, map[int64]int64{7: later.id, 9: other.id}, r.rows())
+		require.Equal(r.t, map[int64]int64{1: newer.id, 2: later.id}, r.rows())
 		require.Equal(r.t, reason.OrderUnknown, r.kept(r.state.Run)[replaced].Code)
 	})
 }

@@ -74,9 +74,7 @@ func (s *sweep) readTopic(ctx context.Context, keys keyReader) error {
 	err = j.Ingestion.ReadTopic(ctx, h.oldestMs, batches.firstOffsets(h.firstOffsets()), func(records []convert.Record) error {
 		return keys.eachStored(ctx, records, func(record *convert.Record, stored storedKeys) {
 			h.sawRecord(record, stored)
-			if !h.unstored.has(positionOf(record)) {
-				batches.sawRecord(record, stored)
-			}
+			batches.sawRecord(record)
 		})
 	})
 	batches.noteDoubts(h)
