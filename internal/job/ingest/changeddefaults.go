@@ -17,10 +17,10 @@ import (
 // whether its record lacked the field, so only a rebuild from the topic can follow. That needs all records, ends a lake's history and
 // repeats the rows to the table's consumers, so the ingestion waits until a person has chosen it or accepted the former default.
 
-// checkDefaults returns the error that a batch waits with, and notes in the progress what either decision needs. A field without a
-// default in the table, as all of 0.11.0 are, only makes reads warn. So does a refill, since its successor waits instead.
+// checkDefaults returns the error that a batch waits with, and notes in the progress what either decision needs. A refill leaves
+// that to its successor. The columns that an earlier release gave no default only make reads warn, so that an upgrade stops nothing.
 func (w *worker) checkDefaults(changed []convert.ChangedDefault) error {
-	at := slices.IndexFunc(changed, func(d convert.ChangedDefault) bool { return d.Former != "" })
+	at := slices.IndexFunc(changed, func(d convert.ChangedDefault) bool { return w.def.FollowsDefaults || d.Former != "" })
 	if at < 0 || w.def.Refills != "" || w.def.resolved().Caveats[convert.OtherDefault] == acceptedForGood {
 		return nil
 	}

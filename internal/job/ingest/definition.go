@@ -92,6 +92,8 @@ type definition struct {
 	Resolved *resolution `json:"resolved,omitempty"`
 	// KnowsEdits means that its table was first filled by release 0.8.0 or later, and so remembers every edit.
 	KnowsEdits bool `json:"knows_edits,omitempty"`
+	// FollowsDefaults means that it was created or rebuilt at [meta.LevelRelease0120] or later, so that its columns got their fields' defaults.
+	FollowsDefaults bool `json:"follows_defaults,omitempty"`
 }
 
 type obstacle struct {

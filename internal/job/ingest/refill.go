@@ -184,6 +184,7 @@ func (rf *Refills) BeginRefill(ctx context.Context, refill rebuild.Refill, stage
 	d.adoptShape(staged, r.settings.Renamed)
 	d.Flexible = !d.Strict
 	d.ChoseUnmatched = true
+	d.FollowsDefaults = rf.o.Meta.View().Level() >= meta.LevelRelease0120
 	rf.definitions.beginKeepingSettings(d)
 	if d.Truncation != nil {
 		d.Truncation.Run = d.Source

@@ -43,6 +43,7 @@ func (st *starter) create(ctx context.Context, d *definition, from protocol.Plac
 	}
 	d.YieldsKeys = true
 	d.KnowsEdits = true
+	d.FollowsDefaults = st.o.Meta.View().Level() >= meta.LevelRelease0120
 	st.o.Audit(ctx, "create ingestion", d.Name, d.auditDetail())
 	return st.startAt(ctx, d, topic, start)
 }
@@ -65,7 +66,7 @@ func (st *starter) startAt(ctx context.Context, d *definition, topic *meta.Topic
 	previous := *d
 	*d = definition{
 		Record: d.Record, IngestionSpec: d.IngestionSpec, Creator: d.Creator, CreatedMs: d.CreatedMs, Parent: d.Parent,
-		TopicID: topic.ID, YieldsKeys: d.YieldsKeys, ErrorsBase: d.ErrorsBase, KnowsEdits: d.KnowsEdits,
+		TopicID: topic.ID, YieldsKeys: d.YieldsKeys, ErrorsBase: d.ErrorsBase, KnowsEdits: d.KnowsEdits, FollowsDefaults: d.FollowsDefaults,
 	}
 	if t, err := st.o.Catalog.Table(d.Table); err == nil {
 		d.bindToExisting(t)

@@ -391,21 +391,30 @@ func TestIngest_GoesOnWithTheFormerDefaultOnceThatIsAccepted(t *testing.T) {
 	})
 }
 
-func TestIngest_OnlyWarnsOfADefaultThatItsColumnNeverHad(t *testing.T) {
-	simulation.Run(t, func(t *testing.T) {
-		r := newIngestRig(t, 1)
-		r.must(r.tables.CreateTable(r.ctx, "rows", columns(t, "id int64, total int64, currency string").Schema, protocol.Options{}))
-		first := r.register("t-value", idAndTotal)
-		for _, currency := range []string{"USD", "NOK"} {
-			r.register("t-value", idAndTotal+`,{"name":"currency","type":"string","default":"`+currency+`"}`)
-		}
-		r.create(protocol.IngestionSpec{})
-		r.produce(0, first+"\x02\x02")
-		require.Contains(t, r.warnings(), "another default")
-		r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
-		require.Empty(t, r.warnings())
-		require.Equal(t, []string{`{"id":1,"total":1,"currency":"NOK"}`}, r.jsonRows())
-	})
+func TestIngest_WaitsAtAChangedDefaultThatItsColumnNeverHad(t *testing.T) {
+	for _, isDeclared := range []bool{false, true} {
+		t.Run(fmt.Sprint("declared ", isDeclared), func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				var spec protocol.IngestionSpec
+				if isDeclared {
+					spec.Schema = columns(t, "id int64, total int64, currency string")
+				} else {
+					r.must(r.tables.CreateTable(r.ctx, "rows", columns(t, "id int64, total int64, currency string").Schema, protocol.Options{}))
+				}
+				first := r.register("t-value", idAndTotal)
+				for _, currency := range []string{"USD", "NOK"} {
+					r.register("t-value", idAndTotal+`,{"name":"currency","type":"string","default":"`+currency+`"}`)
+				}
+				r.create(spec)
+				r.produce(0, first+"\x02\x02")
+				r.stopped(protocol.IngestionFailing, `has changed the default of "currency"`)
+				r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
+				require.Empty(t, r.warnings())
+				require.Equal(t, []string{`{"id":1,"total":1,"currency":"NOK"}`}, r.jsonRows())
+			})
+		})
+	}
 }
 
 func TestIngest_StopsAtANewFieldWhoseDefaultIsTooLarge(t *testing.T) {
@@ -454,7 +463,7 @@ func TestIngest_StopsAtANewColumnWhoseDefaultCannotBeConverted(t *testing.T) {
 	}
 }
 
-func TestIngest_AFieldThatGainsADefaultLaterIsNullInEveryRecordThatLacksIt(t *testing.T) {
+func TestIngest_WaitsWhenAFieldGainsADefaultLater(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
 		r.create(protocol.IngestionSpec{})
@@ -462,11 +471,13 @@ func TestIngest_AFieldThatGainsADefaultLaterIsNullInEveryRecordThatLacksIt(t *te
 		r.produce(0, first+"\x02\x02", r.register("t-value", idAndTotal+`,{"name":"n","type":["null","int"],"default":null}`)+"\x04\x04\x00")
 		r.caughtUp()
 		r.produce(0, r.register("t-value", idAndTotal+`,{"name":"n","type":["int","null"],"default":7}`)+"\x06\x06\x00\x02")
-		r.restartWorker()
+		r.stopped(protocol.IngestionFailing, `has changed the default of "n"`)
+		r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
 		r.produce(0, first+"\x08\x08")
-		r.caughtUp()
-		require.Subset(t, r.jsonRows(), []string{`{"id":1,"total":1,"n":null}`, `{"id":4,"total":4,"n":null}`})
-		require.Contains(t, r.warnings(), "another default")
+		require.Empty(t, r.warnings())
+		require.Equal(t, []string{
+			`{"id":1,"total":1,"n":7}`, `{"id":2,"total":2,"n":null}`, `{"id":3,"total":3,"n":1}`, `{"id":4,"total":4,"n":7}`,
+		}, r.jsonRows())
 	})
 }
 
@@ -489,16 +500,12 @@ func TestIngest_ReadsWarnOfANewColumnThatTheSourceMayHaveComputed(t *testing.T) 
 		schema, value, older string
 		warns                bool
 	}{
-		"constant":     {`"type":"int32","default":7`, "2", "7", false},
-		"zero":         {`"type":"int32","default":0`, "0", "0", false},
-		"serial":       {`"type":"int32","default":0`, "2", "0", true},
-		"named serial": {`"type":"int32","default":0,"parameters":{"__debezium.source.column.type":"SERIAL"}`, "2", "null", true},
-		"now":          {`"type":"int64","name":"io.debezium.time.MicroTimestamp","default":0`, "2", "null", true},
-		"epoch":        {`"type":"int64","name":"io.debezium.time.MicroTimestamp","default":0`, "0", "null", true},
-		"optional":     {`"type":"int32","optional":true`, "2", "null", false},
-		"identity":     {`"type":"int32","optional":false`, "2", "null", true},
-		"not null":     {`"type":"int32","optional":false,"default":7`, "2", "7", false},
-		"random text":  {`"type":"string","default":""`, `"x"`, `""`, true},
+		"constant":    {`"type":"int32","default":7`, "2", "7", false},
+		"zero":        {`"type":"int32","default":0`, "0", "0", false},
+		"serial":      {`"type":"int32","default":0`, "2", "0", true},
+		"optional":    {`"type":"int32","optional":true`, "2", "null", false},
+		"not null":    {`"type":"int32","optional":false,"default":7`, "2", "7", false},
+		"random text": {`"type":"string","default":""`, `"x"`, `""`, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulation.Run(t, func(t *testing.T) {
@@ -521,6 +528,80 @@ func TestIngest_ReadsWarnOfANewColumnThatTheSourceMayHaveComputed(t *testing.T) 
 	}
 }
 
+// addAtTheSource sends an event, and another after a migration has added a column.
+func (r *ingestRig) addAtTheSource(spec protocol.IngestionSpec, schema string, isBacklog bool) {
+	spec.Format, spec.Options.Buckets = protocol.FormatDebezium, 1
+	c := r.connector()
+	c.keyType, c.fields = "int32", `{"field":"n","type":"int32"}`
+	c.event("c", `"id":1`, `"n":1`)
+	if !isBacklog {
+		r.create(spec)
+		c.stored()
+	}
+	c.fields += `,{"field":"added",` + schema + `}`
+	c.event("c", `"id":2`, `"n":2,"added":2`)
+	c.event("c", `"id":3`, `"n":3,"added":3`)
+	c.send()
+	if isBacklog {
+		r.create(spec)
+	}
+}
+
+func TestIngest_WaitsAtANewColumnWhoseOlderValuesNoEventHas(t *testing.T) {
+	for name, test := range map[string]struct{ schema, column string }{
+		"serial":   {`"type":"int32","default":0,"parameters":{"__debezium.source.column.type":"SERIAL"}`, "added int32"},
+		"now":      {`"type":"int64","name":"io.debezium.time.MicroTimestamp","default":0`, "added timestamp(us)"},
+		"identity": {`"type":"int32","optional":false`, "added int32"},
+	} {
+		for _, isBacklog := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " backlog ", isBacklog), func(t *testing.T) {
+				simulation.Run(t, func(t *testing.T) {
+					r := newIngestRig(t, 1)
+					r.addAtTheSource(protocol.IngestionSpec{}, test.schema, isBacklog)
+					r.stopped(protocol.IngestionFailing, "--add '"+test.column+"'")
+					r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Add: columns(t, test.column)}))
+					r.awaitCounts(3, 0)
+					require.Contains(t, r.jsonRows(), `{"id":1,"n":1,"added":null}`)
+					r.acceptCaveat("serial or computed")
+					require.Empty(t, r.warnings())
+				})
+			})
+		}
+	}
+}
+
+// Django adds a column with a default, and drops that before any event shows it.
+func TestIngest_OlderRowsGetTheDefaultThatAPersonGivesTheSourcesNewColumn(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.addAtTheSource(protocol.IngestionSpec{}, `"type":"int32","optional":false`, false)
+		r.stopped(protocol.IngestionFailing, `the source gained ["added"]`)
+		added := arrowcast.WithDefault(columns(t, "added int32").Field(0), arrowcast.Default{JSON: "7"})
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Add: protocol.Schema{Schema: arrow.NewSchema([]arrow.Field{added}, nil)}}))
+		r.awaitCounts(3, 0)
+		want := []string{`{"id":1,"n":1,"added":7}`, `{"id":2,"n":2,"added":2}`, `{"id":3,"n":3,"added":3}`}
+		require.Equal(t, want, r.jsonRows())
+		require.Empty(t, r.warnings())
+		r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
+		require.Equal(t, want, r.jsonRows())
+		require.Empty(t, r.warnings())
+	})
+}
+
+func TestIngest_DoesNotWaitForANewColumnThatItLeavesOut(t *testing.T) {
+	for name, spec := range map[string]protocol.IngestionSpec{"excluded": {Exclude: []string{"added"}}, "extra": {IgnoreExtra: true}} {
+		t.Run(name, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				r.addAtTheSource(spec, `"type":"int32","optional":false`, false)
+				r.awaitCounts(3, 0)
+				require.Equal(t, []string{`{"id":1,"n":1}`, `{"id":2,"n":2}`, `{"id":3,"n":3}`}, r.jsonRows())
+				require.Empty(t, r.warnings())
+			})
+		})
+	}
+}
+
 func TestIngest_OlderRowsAndLateEventsOfDebeziumGetTheDefaultOfANewColumn(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
@@ -532,17 +613,16 @@ func TestIngest_OlderRowsAndLateEventsOfDebeziumGetTheDefaultOfANewColumn(t *tes
 		c.stored()
 		c.fields += `,{"field":"active","type":"boolean","optional":true,"default":true},` +
 			`{"field":"day","type":"int32","name":"io.debezium.time.Date","default":20484},` +
-			`{"field":"price","type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2","connect.decimal.precision":"9"},"default":"B8Y="},` +
-			`{"field":"created","type":"int64","name":"io.debezium.time.MicroTimestamp","default":0}`
-		c.event("c", `"id":2`, `"n":2,"active":null,"day":1,"price":"AQ==","created":1000000`)
+			`{"field":"price","type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2","connect.decimal.precision":"9"},"default":"B8Y="}`
+		c.event("c", `"id":2`, `"n":2,"active":null,"day":1,"price":"AQ=="`)
 		c.stored()
 		c.fields = before
 		c.event("c", `"id":3`, `"n":3`)
 		require.Zero(t, c.stored().Errors)
 
-		const defaults = `"active":true,"day":"2026-01-31","price":19.90,"created":null}` // the last stands for now()
+		const defaults = `"active":true,"day":"2026-01-31","price":19.90}`
 		require.Equal(t, []string{
-			`{"id":1,"n":1,` + defaults, `{"id":2,"n":2,"active":null,"day":"1970-01-02","price":0.01,"created":"1970-01-01T00:00:01"}`, `{"id":3,"n":3,` + defaults,
+			`{"id":1,"n":1,` + defaults, `{"id":2,"n":2,"active":null,"day":"1970-01-02","price":0.01}`, `{"id":3,"n":3,` + defaults,
 		}, r.jsonRows())
 		require.Contains(t, r.firstChange(), `"after":{"id":1,"n":1,`+defaults)
 	})

@@ -21,41 +21,56 @@ var computedDefault = regexp.MustCompile(`^"(1970-01-01(T00:00:00[.0]*Z?)?|00:00
 // emptyDefault matches the other defaults that Debezium gives in place of a function or a sequence, as they are written.
 var emptyDefault = regexp.MustCompile(`^(0(\.0*)?|"(|\{\}|AA==|\\\\x00|0(\.0*)?)")$`)
 
-// mayBeComputed reports whether the default of a column of Debezium's may stand for one that gives each row another value. An event
-// does not say so, but a row with that very value shows that the default is a constant. That does not help with a time or UUID, whose
-// older rows are null in any case.
-func mayBeComputed(written arrow.Field, values arrow.Array, isTime bool) bool {
-	text := arrowcast.DefaultOf(written).JSON
-	switch isEmpty := emptyDefault.MatchString(text); {
-	case computedDefault.MatchString(text), isEmpty && isTime:
-		return true
-	case !isEmpty:
-		return false
+// Backfill says what is known of the values that a source's older rows got when it added a column. It sends no events for them.
+type Backfill int
+
+const (
+	// BackfillKnown means that they have the default in the event's schema, or else null.
+	BackfillKnown Backfill = iota
+	// BackfillUnsure means that the default, such as 0, is either their value or stands for a function.
+	BackfillUnsure
+	// BackfillUnknown means that they have values which no event gives. The column is serial, is computed as by now(), or takes no null
+	// and has no default, because it is an identity column or the migration has dropped the default again.
+	BackfillUnknown
+)
+
+// BackfillOf takes a column that the event before this one lacks.
+func (e *Event) BackfillOf(name string) Backfill {
+	if e.written == nil || !e.written.Schema().HasField(name) {
+		return BackfillKnown
 	}
+	at := e.written.Schema().FieldIndices(name)[0]
+	f := e.written.Schema().Field(at)
+	text := arrowcast.DefaultOf(f).JSON
+	logical, _ := f.Metadata.GetValue(decode.MetaConnectName)
+	isTime := strings.HasPrefix(logical, "io.debezium.time.") || isTemporal(f.Type)
+	switch isEmpty := emptyDefault.MatchString(text); {
+	case text == "" && f.Metadata.FindKey(decode.MetaRequired) >= 0 && f.Metadata.FindKey(decode.MetaDefaultUnfit) < 0, isSerial(f):
+		return BackfillUnknown
+	case !isTime && !e.MayBeFromPostgreSQL(): // other databases have a stand-in only for times
+		return BackfillKnown
+	case computedDefault.MatchString(text), isEmpty && isTime:
+		return BackfillUnknown
+	case isEmpty && !containsJSON(e.written.Column(at), text): // a row with that very value shows that it is a constant
+		return BackfillUnsure
+	}
+	return BackfillKnown
+}
+
+func isSerial(written arrow.Field) bool {
+	return strings.HasSuffix(sourceTypeOf(written.Metadata), "SERIAL")
+}
+
+// containsJSON reports whether any of some values is written as a text.
+func containsJSON(values arrow.Array, text string) bool {
 	var value []byte
 	for row := range values.Len() {
 		value = arrowtext.AppendJSON(value[:0], values, row)
 		if string(value) == text {
-			return false
+			return true
 		}
 	}
-	return true
-}
-
-// HasUnsureDefault reports whether the default of a column may not be what the source's older rows have. That includes a column that
-// takes no null and has no default: an identity column, or one whose default the migration has dropped again.
-func (e *Event) HasUnsureDefault(name string) bool {
-	if e.written == nil || !e.written.Schema().HasField(name) {
-		return false
-	}
-	at := e.written.Schema().FieldIndices(name)[0]
-	f := e.written.Schema().Field(at)
-	if f.Metadata.FindKey(decode.MetaRequired) >= 0 && arrowcast.DefaultOf(f).JSON == "" {
-		return true
-	}
-	logical, _ := f.Metadata.GetValue(decode.MetaConnectName)
-	isTime := strings.HasPrefix(logical, "io.debezium.time.") || isTemporal(f.Type) // other databases have a stand-in only for those
-	return (isTime || e.MayBeFromPostgreSQL()) && mayBeComputed(f, e.written.Column(at), isTime)
+	return false
 }
 
 // defaultDoubts collects what decoded fields say about defaults that a table cannot follow.
@@ -100,7 +115,7 @@ func (l logicalTypes) withDefault(f, written arrow.Field, to destination) arrow.
 		return f
 	}
 	value := arrowcast.ConstantOf(written)
-	if value == nil || strings.HasSuffix(sourceTypeOf(written.Metadata), "SERIAL") {
+	if value == nil || isSerial(written) {
 		return f
 	}
 	data, err := l.values(arrowcast.Repeat(written.Type, value, 1).Data(), written.Metadata, to)
