@@ -41,7 +41,7 @@ func TestStatementsOnLogsWithLakesAndViewsKeepWhatWasAcknowledgedThroughKillsAnd
 		f.must(f.Start(f.ctx, f.Nodes...))
 		f.must(f.AwaitHealthy(f.ctx))
 	}
-	faults := []func(){func() { kill(true) }, func() { kill(false) }, recoverCluster}
+	faults := []statementmodel.Fault{{Run: func() { kill(true) }}, {Run: func() { kill(false) }}, {Run: recoverCluster, IsRecovery: true}}
 	statementmodel.Run(t, statementmodel.Options{
 		Seed: seed, Nodes: nodes, Store: store, StoreURL: "s3://tidemark/", HasWorkers: true,
 		Faults: slices.Repeat(faults, sweep.Count(1, 3)), Statements: int64(sweep.Count(10, 25)),

@@ -85,9 +85,10 @@ func TestStatementsOnLogsKeepWhatWasAcknowledgedThroughKillsAndRecoveries(t *tes
 			s.start()
 			store := dir.OpenReadOnly(vfs.OS(), strings.TrimPrefix(s.store, "file://"))
 			defer func() { assert.NoError(t, store.Close()) }()
+			faults := []statementmodel.Fault{{Run: s.restart}, {Run: s.recoverFromStore, IsRecovery: true}}
 			statementmodel.Run(t, statementmodel.Options{
 				Seed: seed, Nodes: []statementmodel.Node{s.node}, Store: store, StoreURL: s.store + "/",
-				Faults: slices.Repeat([]func(){s.restart, s.recoverFromStore}, sweep.Count(1, 15)), Statements: int64(sweep.Count(8, 15)),
+				Faults: slices.Repeat(faults, sweep.Count(1, 15)), Statements: int64(sweep.Count(8, 15)),
 			})
 		})
 	}

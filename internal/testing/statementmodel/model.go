@@ -39,6 +39,14 @@ const (
 // Node has the addresses of a node's listeners, which stay the same when it restarts.
 type Node struct{ Postgres, Flight, HTTP string }
 
+// Fault disturbs the nodes.
+type Fault struct {
+	// Run returns once the nodes run again.
+	Run func()
+	// IsRecovery means that the metadata is restored from the store, which may lack the latest swap.
+	IsRecovery bool
+}
+
 // Options configure [Run].
 type Options struct {
 	Seed  uint64
@@ -48,8 +56,8 @@ type Options struct {
 	StoreURL string
 	// HasWorkers adds views and MERGE. Without SQL workers, the clients compute their changes as the Python package does.
 	HasWorkers bool
-	// Faults run one after the other, each after about Statements more acknowledged statements. They return once the nodes run again.
-	Faults     []func()
+	// Faults run one after the other, each after about Statements more acknowledged statements.
+	Faults     []Fault
 	Statements int64
 }
 
@@ -76,8 +84,8 @@ type model struct {
 	tables []*table
 	// acknowledged counts the statements that have replaced a table, refused those that have failed, and unanswered the others.
 	acknowledged, refused, unanswered atomic.Int64
-	// faultSteps rises at the start and at the end of each fault, so it is odd during one.
-	faultSteps atomic.Int64
+	// recoverySteps rises at the start and at the end of each recovery, so it is odd during one.
+	recoverySteps atomic.Int64
 }
 
 // Run creates its tables in the default database, and returns after the last fault and a check of all tables, lakes and views.
@@ -105,9 +113,7 @@ func Run(t *testing.T, o Options) {
 	for _, fault := range o.Faults {
 		m.awaitStatements()
 		time.Sleep(time.Duration(random.IntN(200)) * time.Millisecond) // chooses the step that the fault interrupts
-		m.faultSteps.Add(1)
-		fault()
-		m.faultSteps.Add(1)
+		m.runFault(fault)
 	}
 	m.awaitStatements()
 	stop()
@@ -117,6 +123,14 @@ func Run(t *testing.T, o Options) {
 	for _, each := range m.tables {
 		m.check(each)
 	}
+}
+
+func (m *model) runFault(fault Fault) {
+	if fault.IsRecovery {
+		m.recoverySteps.Add(1)
+		defer m.recoverySteps.Add(1)
+	}
+	fault.Run()
 }
 
 func (m *model) connect() {
@@ -172,10 +186,10 @@ func (m *model) write(running context.Context, t *table, owner int64) error {
 		id := int64(len(*written))
 		*written = append(*written, row{id: id, owner: owner, part: id % parts})
 		rows := arrowtest.Rows(m.t, arrowtest.Schema(columns), (*written)[id].String())
-		stepsBefore := m.faultSteps.Load()
+		stepsBefore := m.recoverySteps.Load()
 		err := errors.Join(w.Write(rows), w.Flush())
-		metFault := stepsBefore%2 == 1 || m.faultSteps.Load() != stepsBefore
-		if status.Code(err) != codes.NotFound || !metFault {
+		metRecovery := stepsBefore%2 == 1 || m.recoverySteps.Load() != stepsBefore
+		if status.Code(err) != codes.NotFound || !metRecovery {
 			return err
 		}
 		// A recovery has undone the swap that the writer had followed. The lost table had no row of it, or the check will show that.
