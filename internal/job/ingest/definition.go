@@ -172,6 +172,8 @@ type progress struct {
 	Caveats         caveatCounts `json:"caveats,omitempty"`
 	// ChangedDefaults are those that the next "ingest rebuild" gives the table. The list is replaced, never changed in place.
 	ChangedDefaults []convert.ChangedDefault `json:"changed_defaults,omitempty"`
+	// SettingsSinceMs is as in the definition, if that had none when a batch was stored. So an upgrade changes no definition.
+	SettingsSinceMs int64 `json:"settings_since_ms,omitempty"`
 	// KeyEvidence says how the keys of tombstones are read. Earlier releases drop it, and the next records with values restore it.
 	KeyEvidence convert.KeyEvidence `json:"key_evidence,omitzero"`
 	// PassedRewinds has the epoch of the latest rewind of each partition that was not below its position. It is replaced, never changed in place.

@@ -2,6 +2,8 @@ package ingest
 
 import (
 	"bytes"
+	"cmp"
+	"math"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
@@ -63,6 +65,18 @@ func (ds *definitions) beginKeepingSettings(d *definition) {
 	if d.SettingsSinceMs == 0 && ds.o.Meta.View().Level() >= meta.LevelRelease0120 {
 		d.SettingsSinceMs = ds.o.Now().UnixMilli()
 	}
+}
+
+// noteKeepingSettings is [definitions.beginKeepingSettings] for a definition that has not changed since an upgrade.
+func (ds *definitions) noteKeepingSettings(d *definition, p *progress) {
+	if d.SettingsSinceMs == 0 && p.SettingsSinceMs == 0 && ds.o.Meta.View().Level() >= meta.LevelRelease0120 {
+		p.SettingsSinceMs = ds.o.Now().UnixMilli()
+	}
+}
+
+// unrecordedUntilMs returns the time before which the settings may have changed without a record of that.
+func (d *definition) unrecordedUntilMs(p progress) int64 {
+	return cmp.Or(p.SettingsSinceMs, d.SettingsSinceMs, math.MaxInt64)
 }
 
 // rememberSettings notes that the definition's table may have rows that were stored under some settings. It reports whether a

@@ -88,5 +88,10 @@ func TestADefinitionFromBeforeAnUpgradeSaysSinceWhenItKnowsItsSettings(t *testin
 	for level, want := range map[meta.Level]bool{meta.LevelRelease0110: false, meta.NewestLevel: true} {
 		s, _, _ := newKeyedIngestion(t, level)
 		require.Equal(t, want, storedDefinition(t, s).SettingsSinceMs > 0)
+
+		unchanged := &definition{}
+		var p progress
+		s.definitions.noteKeepingSettings(unchanged, &p)
+		require.Equal(t, want, unchanged.unrecordedUntilMs(p) <= s.o.Now().UnixMilli())
 	}
 }

@@ -206,6 +206,7 @@ func (f *follower) advance(records []convert.Record, b *convert.Batch) {
 		p.Filtered += b.CountFiltered()
 		p.Skipped += b.Skipped
 		p.Unmatched += b.Unmatched
+		f.worker.definitions.noteKeepingSettings(f.def, p)
 		p.noteMigrations(records, b)
 		p.noteFlattened(records, b)
 		p.noteValues(b)

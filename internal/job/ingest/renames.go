@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/debezium"
 	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/meta"
 	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
@@ -17,13 +18,33 @@ import (
 // Debezium's events cannot tell a renamed column from one that was dropped and another that was added. Either guess can leave wrong
 // rows, so the ingestion waits until a person has renamed, dropped or added a column of the table.
 
-// findRename returns the first event that the run can wait for because it has lost columns and gained others, or has gained one that
-// the table has dropped. It is nil if there is none. table is nil if it does not exist yet.
-func (r *run) findRename(table *tablecatalog.Table, primaryKey []string, changes *convert.Changes) *migration {
-	for m := range r.migrationsIn(table, primaryKey, changes) {
-		returns := table != nil && slices.ContainsFunc(m.gained, func(name string) bool { return r.worker.formerNames(table)[name].IsDropped })
-		if (len(m.lost) > 0 && len(m.gained) > 0) || returns {
-			return &m
+// possibleRename is an event that lacks columns of the one before it, and has others that the table lacks. It may also have
+// lost none, if it has gained one that the table has dropped.
+type possibleRename struct {
+	index        int32
+	lost, gained []string
+}
+
+// findRename returns the first one that the run can wait for, or nil. table is nil if it does not exist yet. At index 0, only the
+// columns that the table has count as lost; further on, the events before may yet add them.
+func (r *run) findRename(table *tablecatalog.Table, primaryKey []string, changes *convert.Changes) *possibleRename {
+	if !r.mayAwaitRebuild() || convert.IsDocumentKey(primaryKey) {
+		return nil
+	}
+	isStored := func(name string) bool { return table != nil && table.Newest().Schema.HasField(name) }
+	before := r.worker.tracker.sourceColumns()
+	for i := range changes.Events {
+		columns := changes.Events[i].Columns
+		if len(columns) == 0 || slices.Equal(columns, before) {
+			continue
+		}
+		m := debezium.CompareColumns(before, columns)
+		before = columns
+		lost := slices.DeleteFunc(m.Dropped, func(name string) bool { return i == 0 && !isStored(name) })
+		gained := slices.DeleteFunc(m.Added, func(name string) bool { return isStored(name) || r.converter.Excludes(name) })
+		returns := table != nil && slices.ContainsFunc(gained, func(name string) bool { return r.worker.formerNames(table)[name].IsDropped })
+		if (len(lost) > 0 && len(gained) > 0) || returns {
+			return &possibleRename{index: int32(i), lost: lost, gained: gained}
 		}
 	}
 	return nil

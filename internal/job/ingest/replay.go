@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 
 	"github.com/tidemark-io/tidemark/internal/base/warning"
@@ -103,7 +102,8 @@ func (p replayer) replay(ctx context.Context) error {
 		Ingestion: p, Errors: p.run.worker.errorsTable(), State: *p.run.def.Replay, FormerRuns: p.run.def.FormerRuns,
 		OwnSources: p.run.def.ownSources(), SinceMs: p.run.def.firstCreatedMs(), NowMs: func() int64 { return p.run.o.Now().UnixMilli() },
 	}
-	job.UnrecordedUntilMs = cmp.Or(p.run.def.SettingsSinceMs, math.MaxInt64)
+	saved, _ := p.run.worker.tracker.snapshot()
+	job.UnrecordedUntilMs = p.run.def.unrecordedUntilMs(saved)
 	if former := p.run.def.FormerSettings; former != nil {
 		job.ForgottenUntilMs = former.ForgottenMs
 	}

@@ -20,16 +20,10 @@ import (
 // Releases before 0.12.0 changed an ingestion's settings without a trace, so a record of their time may have had any key. The changelog
 // tells only which batch has changed a key last. So a candidate stays if that batch has any newer record.
 
-// lastBatch is the latest batch of that time in which the ingestion has changed a key.
-type lastBatch struct {
-	ranges []protocol.SourceRange
-	// deletes means that one of the changes is a delete.
-	deletes bool
-}
-
-// lastBatches has those of a sweep's candidates.
+// lastBatches has the latest batches of that time in which the ingestion has changed the keys of a sweep's candidates.
 type lastBatches struct {
-	byKey map[string]*lastBatch
+	// ranges keeps upserts and deletes apart, since a later upsert does not make up for a delete if upserts commute.
+	ranges map[change][]protocol.SourceRange
 	// untilMs has for the last record of each range a time that no record of the range is newer than.
 	untilMs map[Position]int64
 	// newestMs has the greatest timestamp that was shown of each partition.
@@ -39,7 +33,7 @@ type lastBatches struct {
 // lastBatches reads the changelog, and before it those of the tables that this one was copied from. One that is gone or trimmed is
 // a gap, which [changelog.readAll] notes.
 func (c *changelog) lastBatches(ctx context.Context) (*lastBatches, error) {
-	found := &lastBatches{byKey: map[string]*lastBatch{}, untilMs: map[Position]int64{}, newestMs: map[int32]int64{}}
+	found := &lastBatches{ranges: map[change][]protocol.SourceRange{}, untilMs: map[Position]int64{}, newestMs: map[int32]int64{}}
 	if c.job.UnrecordedUntilMs <= c.sinceMs() {
 		return found, nil
 	}
@@ -74,7 +68,7 @@ func (c *changelog) findLastBatches(ctx context.Context, table *tablecatalog.Tab
 			for row := range int(rows.NumRows()) {
 				key = keys.Append(key[:0], row)
 				if kind := changeAt(b, row); kind != arrowbatch.UpdateBefore && c.history.byKey[string(key)] != nil {
-					found.sawChange(string(key), b, kind == arrowbatch.Delete)
+					found.sawChange(change{key: string(key), deletes: kind == arrowbatch.Delete}, b)
 				}
 			}
 			return true, nil
@@ -93,24 +87,22 @@ func haveSameKey(a, b *tablecatalog.Table) bool {
 	})
 }
 
-func (all *lastBatches) sawChange(key string, b tableservice.Batch, deletes bool) {
-	last := all.byKey[key]
-	if last == nil || !slices.Equal(last.ranges, b.Info.SourceRanges) {
-		last = &lastBatch{ranges: slices.Clone(b.Info.SourceRanges)}
-		all.byKey[key] = last
-		for _, r := range last.ranges {
-			all.untilMs[lastOf(r)] = b.Info.CommitTimestamp // unless the topic still has the record
-		}
+func (all *lastBatches) sawChange(c change, b tableservice.Batch) {
+	if slices.Equal(all.ranges[c], b.Info.SourceRanges) {
+		return
 	}
-	last.deletes = last.deletes || deletes
+	all.ranges[c] = slices.Clone(b.Info.SourceRanges)
+	for _, r := range b.Info.SourceRanges {
+		all.untilMs[lastOf(r)] = b.Info.CommitTimestamp // unless the topic still has the record
+	}
 }
 
 func lastOf(r protocol.SourceRange) Position { return Position{Partition: r.Partition, Offset: r.Last} }
 
 // firstOffsets lowers the offsets from which partitions are read, so that the last record of each range is shown.
 func (all *lastBatches) firstOffsets(first map[int32]int64) map[int32]int64 {
-	for _, last := range all.byKey {
-		for _, r := range last.ranges {
+	for _, ranges := range all.ranges {
+		for _, r := range ranges {
 			if offset, known := first[r.Partition]; !known || r.Last < offset {
 				first[r.Partition] = r.Last
 			}
@@ -121,7 +113,7 @@ func (all *lastBatches) firstOffsets(first map[int32]int64) map[int32]int64 {
 
 // sawRecord takes the records of each partition in their order. Those before the first are older than every candidate.
 func (all *lastBatches) sawRecord(record *convert.Record) {
-	if len(all.byKey) == 0 {
+	if len(all.ranges) == 0 {
 		return
 	}
 	newestMs := max(all.newestMs[record.Partition], record.Timestamp)
@@ -133,9 +125,9 @@ func (all *lastBatches) sawRecord(record *convert.Record) {
 
 // noteDoubts follows the topic.
 func (all *lastBatches) noteDoubts(h *history) {
-	for key, last := range all.byKey {
-		for _, r := range last.ranges {
-			h.noteDoubt(change{key: key, deletes: last.deletes}, recordChange{Position: lastOf(r), timeMs: all.untilMs[lastOf(r)]})
+	for c, ranges := range all.ranges {
+		for _, r := range ranges {
+			h.noteDoubt(c, recordChange{Position: lastOf(r), timeMs: all.untilMs[lastOf(r)]})
 		}
 	}
 }

@@ -193,6 +193,19 @@ func TestARecordThatWasStoredUnderUnrecordedSettingsIsNotReplaced(t *testing.T) 
 	}
 }
 
+func TestARecordFromBeforeADeleteUnderUnrecordedSettingsStaysAlthoughUpsertsCommute(t *testing.T) {
+	withRig(t, protocol.Options{PrimaryKey: []string{"k"}, VersionColumn: "id", Buckets: 1}, func(r *rig) {
+		r.produce(0, event{key: 7})
+		deleted := r.produce(0, event{key: 7, width: 1})
+		r.produce(0, event{key: 7, deletes: true, value: `{"k":8}`})
+		r.produce(0, event{key: 7, value: `{"k":8}`})
+		r.unrecordedUntilMs = r.node.Now().UnixMilli() + 1
+		r.width = 1
+		r.replay()
+		require.Equal(r.t, reason.OrderUnknown, r.kept(r.state.Run)[deleted].Code)
+	})
+}
+
 func TestABacklogThatAnEarlierReleaseStoredLateKeepsOutOnlyOlderRecords(t *testing.T) {
 	withRig(t, keyed, func(r *rig) {
 		older := r.produce(1, event{key: 1, isHeld: true})
