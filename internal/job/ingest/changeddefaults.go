@@ -20,8 +20,10 @@ import (
 // checkDefaults returns the error that a batch waits with, and notes in the progress what either decision needs. A refill leaves
 // that to its successor. The columns that an earlier release gave no default only make reads warn, so that an upgrade stops nothing.
 func (w *worker) checkDefaults(changed []convert.ChangedDefault) error {
-	at := slices.IndexFunc(changed, func(d convert.ChangedDefault) bool { return w.def.FollowsDefaults || d.Former != "" })
-	if at < 0 || w.def.Refills != "" || w.def.resolved().Caveats[convert.OtherDefault] == acceptedForGood {
+	at := slices.IndexFunc(changed, func(d convert.ChangedDefault) bool {
+		return (w.def.FollowsDefaults || d.Former != "") && w.def.isUndecided(d)
+	})
+	if at < 0 || w.def.Refills != "" {
 		return nil
 	}
 	w.tracker.update(func(p *progress) {
@@ -32,6 +34,11 @@ func (w *worker) checkDefaults(changed []convert.ChangedDefault) error {
 	})
 	return tablejob.Lasting(fmt.Errorf("the latest schema has changed the default of %q; 'tidemark ingest rebuild %s' gives the new one to the "+
 		"rows whose records lack the field, and 'tidemark ingest accept %[2]s' keeps the table's defaults", strings.Join(changed[at].Path, "."), w.def.Name))
+}
+
+// isUndecided reports whether no user has accepted that the table lacks a default.
+func (d *definition) isUndecided(changed convert.ChangedDefault) bool {
+	return !convert.ContainsDefault(d.resolved().Defaults, changed)
 }
 
 // addChangedDefaults gives the columns of a rebuild the latest defaults. It leaves out those that the rebuild changes otherwise. The

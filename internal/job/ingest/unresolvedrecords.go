@@ -35,6 +35,8 @@ type resolution struct {
 	// AcceptedBelow has for each partition the offset below which a user has accepted all errors.
 	AcceptedBelow []int64      `json:"accepted_below,omitempty"`
 	Caveats       caveatCounts `json:"caveats,omitempty"`
+	// Defaults are the changed ones that a user has chosen not to give the table.
+	Defaults []convert.ChangedDefault `json:"defaults,omitempty"`
 }
 
 func (d *definition) resolved() resolution {
@@ -106,14 +108,18 @@ func recordsText(count int64) string {
 func (s *Service) Accept(ctx context.Context, body protocol.Named) (*protocol.Ingestion, error) {
 	return s.lifecycle.Do(ctx, "accept errors of", body.Name, func(ctx context.Context, d *definition) error {
 		p, err := s.progresses.of(d)
-		if err != nil || len(d.describeDifferences(p.IngestionCounts, p.Caveats)) == 0 {
+		if err != nil {
 			return err
+		}
+		if len(d.describeDifferences(p.IngestionCounts, p.Caveats)) == 0 && !slices.ContainsFunc(p.ChangedDefaults, d.isUndecided) {
+			return nil
 		}
 		if w := s.progresses.trackingWorker(d); w != nil { // counts that a crash lowered would hide later errors
 			w.save(ctx)
 		}
 		d.Resolved = &resolution{
 			Errors: p.Errors, Missed: p.Missed, Removed: d.resolved().Removed, AcceptedBelow: nextOffsets(p.Positions), Caveats: d.acceptedCaveats(p.Caveats),
+			Defaults: convert.MergeDefaults(d.resolved().Defaults, p.ChangedDefaults),
 		}
 		return s.definitions.store(ctx, d)
 	})
@@ -193,7 +199,7 @@ func (st *starter) inheritUnresolved(ctx context.Context, d, previous *definitio
 		return
 	}
 	rejected, missed := previous.unresolved(protocol.IngestionCounts{})
-	d.Resolved = &resolution{Missed: -missed, Unreplayable: previous.Resolved.Unreplayable, Caveats: previous.Resolved.Caveats}
+	d.Resolved = &resolution{Missed: -missed, Unreplayable: previous.Resolved.Unreplayable, Caveats: previous.Resolved.Caveats, Defaults: previous.Resolved.Defaults}
 	if accepted := previous.Resolved.AcceptedBelow; previous.TopicID == d.TopicID {
 		d.Resolved.AcceptedBelow = slices.Clone(accepted)
 		for partition := range min(len(accepted), len(start)) {

@@ -35,6 +35,15 @@ func MergeDefaults(earlier, later []ChangedDefault) []ChangedDefault {
 	return merged
 }
 
+// ContainsDefault reports whether a result of [MergeDefaults] has a default, or had no room for it.
+func ContainsDefault(all []ChangedDefault, d ChangedDefault) bool {
+	at := indexOfDefault(all, d.Path)
+	if at < 0 {
+		return len(all) >= maxChangedDefaults
+	}
+	return all[at].JSON == d.JSON
+}
+
 func indexOfDefault(all []ChangedDefault, path []string) int {
 	return slices.IndexFunc(all, func(d ChangedDefault) bool { return slices.Equal(d.Path, path) })
 }
