@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -15,39 +16,60 @@ import (
 // A migration can give a new column values in the source's older rows that none of Debezium's events has. Null would be wrong there,
 // and only a person knows the values. So the ingestion waits until the table has the column, with or without a default.
 
-// findUnknownBackfill returns the first event that the run can wait for because of such columns, and their names. These are nil if there
-// is none. table is nil if it does not exist yet.
-func (r *run) findUnknownBackfill(table *tablecatalog.Table, primaryKey []string, changes *convert.Changes) (index int32, names []string) {
-	if len(primaryKey) == 0 || r.def.IgnoreExtra { // the rows of a log are events, which did lack the column
-		return 0, nil
+// findUnknownBackfill returns the first row's event that the run can wait for, because of such columns that are not among the known ones.
+// part is nil if there is none.
+func (r *run) findUnknownBackfill(primaryKey []string, changes *convert.Changes, isKnown func(name string) bool) (part *convert.Part, names []string) {
+	if len(changes.Events) == 0 || len(primaryKey) == 0 || r.def.IgnoreExtra || !r.mayAwaitRebuild() { // a log's events did lack the column
+		return nil, nil
 	}
-	for m := range r.migrationsIn(table, primaryKey, changes) {
-		names = slices.DeleteFunc(m.gained, func(name string) bool { return changes.Events[m.index].BackfillOf(name) != convert.BackfillUnknown })
-		if len(names) > 0 && !m.isFirst {
-			return m.index, names
+	for i, each := range changes.Rows {
+		if len(each.Index) == 0 || (part != nil && part.Index[0] < each.Index[0]) {
+			continue
+		}
+		event := &changes.Events[each.Index[0]]
+		var unknown []string
+		for _, c := range event.Columns {
+			if !isKnown(c.Name) && !r.converter.WasLeftOut(c.Name) && event.BackfillOf(c.Name) == convert.BackfillUnknown {
+				unknown = append(unknown, c.Name)
+			}
+		}
+		if unknown != nil {
+			part = &changes.Rows[i]
+			names = unknown
 		}
 	}
-	return 0, nil
+	return part, names
 }
 
-// planBackfill returns a zero plan unless a record would add such a column to the table.
-func (r *run) planBackfill(table *tablecatalog.Table, records []convert.Record, changes *convert.Changes) (plan, error) {
-	index, names := r.findUnknownBackfill(table, table.Options.PrimaryKey, changes)
-	switch {
-	case names == nil:
+// planFirstBackfill keeps such a column out of a new table, if the first event lacks it. Otherwise the plan is zero.
+func (r *run) planFirstBackfill(primaryKey []string, changes *convert.Changes) plan {
+	first := slices.IndexFunc(changes.Events, func(e convert.Event) bool { return len(e.Columns) > 0 })
+	isInFirst := func(name string) bool {
+		return slices.ContainsFunc(changes.Events[first].Columns, func(c convert.SourceColumn) bool { return c.Name == name })
+	}
+	if part, _ := r.findUnknownBackfill(primaryKey, changes, isInFirst); part != nil {
+		return isolating(part.Index[0])
+	}
+	return plan{}
+}
+
+// planBackfill returns a zero plan unless a record would add such a column to a table that has rows.
+func (r *run) planBackfill(ctx context.Context, table *tablecatalog.Table, records []convert.Record, changes *convert.Changes) (plan, error) {
+	schema := table.Newest().Schema
+	part, names := r.findUnknownBackfill(table.Options.PrimaryKey, changes, schema.HasField)
+	if part == nil {
 		return plan{}, nil
-	case index > 0:
-		return isolating(index), nil
-	case len(records) > 1: // a later event may have another reason to wait, or not fit
-		return isolating(0), nil
 	}
 	var added []arrow.Field
-	for _, part := range changes.Rows {
-		if growth := r.converter.Grow(table.Newest().Schema, table.Options, part); growth != nil && growth.Add.Schema != nil {
-			added = slices.DeleteFunc(growth.Add.Fields(), func(f arrow.Field) bool { return !slices.Contains(names, f.Name) })
-		}
+	if growth := r.converter.Grow(schema, table.Options, *part); growth != nil && growth.Add.Schema != nil {
+		added = slices.DeleteFunc(growth.Add.Fields(), func(f arrow.Field) bool { return !slices.Contains(names, f.Name) })
 	}
-	if len(added) == 0 {
+	switch {
+	case len(added) == 0:
+		return plan{}, nil
+	case len(records) > 1:
+		return isolating(part.Index[0]), nil
+	case r.worker.definitions.isEmpty(ctx, table):
 		return plan{}, nil
 	}
 	return r.awaitDecision(records, fmt.Errorf("the source gained %q, whose values in older rows no event has; if that was a constant, use SQL's "+

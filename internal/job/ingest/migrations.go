@@ -3,7 +3,6 @@ package ingest
 import (
 	"context"
 	"fmt"
-	"iter"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/base/cmdline"
@@ -40,41 +39,6 @@ func (p *progress) noteMigrations(records []convert.Record, b *convert.Batch) {
 			}
 		}
 		p.SourceColumns = columns
-	}
-}
-
-// migration is an event with other columns than the one before it.
-type migration struct {
-	index int32
-	// isFirst means that no event came before it.
-	isFirst bool
-	// gained has only the columns that the table lacks and the settings do not exclude. At index 0, lost has only those that the
-	// table has; further on, the events before may yet add them.
-	lost, gained []string
-}
-
-// migrationsIn yields those that the run can wait for. table is nil if it does not exist yet.
-func (r *run) migrationsIn(table *tablecatalog.Table, primaryKey []string, changes *convert.Changes) iter.Seq[migration] {
-	isStored := func(name string) bool { return table != nil && table.Newest().Schema.HasField(name) }
-	return func(yield func(migration) bool) {
-		if len(changes.Events) == 0 || !r.mayAwaitRebuild() || convert.IsDocumentKey(primaryKey) {
-			return
-		}
-		before := r.worker.tracker.sourceColumns()
-		for i := range changes.Events {
-			columns := changes.Events[i].Columns
-			if len(columns) == 0 || slices.Equal(columns, before) {
-				continue
-			}
-			compared := debezium.CompareColumns(before, columns)
-			m := migration{index: int32(i), isFirst: before == nil}
-			m.lost = slices.DeleteFunc(compared.Dropped, func(name string) bool { return i == 0 && !isStored(name) })
-			m.gained = slices.DeleteFunc(compared.Added, func(name string) bool { return isStored(name) || r.converter.Excludes(name) })
-			if !yield(m) {
-				return
-			}
-			before = columns
-		}
 	}
 }
 

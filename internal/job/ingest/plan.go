@@ -90,7 +90,7 @@ func (r *run) convertWith(ctx context.Context, g group, chosen formernames.Names
 	if p, err := r.planRename(table, g.records, changes); err != nil || p.splitAt > 0 || p.batch != nil {
 		return p, err
 	}
-	if p, err := r.planBackfill(table, g.records, changes); err != nil || p.splitAt > 0 || p.batch != nil {
+	if p, err := r.planBackfill(ctx, table, g.records, changes); err != nil || p.splitAt > 0 || p.batch != nil {
 		return p, err
 	}
 	return r.fit(ctx, table, g.records, changes)

@@ -99,8 +99,8 @@ func (r *run) planTable(ctx context.Context, records []convert.Record) (*firstTa
 	if rename := r.findRename(nil, options.PrimaryKey, changes); rename != nil { // nor must a later name of another column
 		return nil, isolating(rename.index), nil
 	}
-	if index, names := r.findUnknownBackfill(nil, options.PrimaryKey, changes); names != nil && len(records) > 1 {
-		return nil, isolating(index), nil
+	if p := r.planFirstBackfill(options.PrimaryKey, changes); p.splitAt > 0 {
+		return nil, p, nil
 	}
 	mixes, err := r.converter.MixesOrdered(ctx, records, schema)
 	if err != nil {

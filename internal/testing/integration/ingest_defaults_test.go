@@ -19,9 +19,11 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowbatch/arrowtest"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/testing/simulation"
 	"github.com/tidemark-io/tidemark/internal/testing/sweep"
+	"github.com/tidemark-io/tidemark/tableclient"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -388,6 +390,12 @@ func TestIngest_GoesOnWithTheFormerDefaultOnceThatIsAccepted(t *testing.T) {
 		r.produce(0, first+"\x08\x08\x02d")
 		require.Empty(t, r.warnings())
 		require.Equal(t, []string{`{"currency":"USD"}`, `{"currency":"USD"}`, `{"currency":"EUR"}`, `{"currency":"USD"}`}, r.read("rows", "currency"))
+
+		third := r.register("t-value", idAndTotal+`,{"name":"secret","type":"string"},{"name":"currency","type":"string","default":"SEK"}`)
+		r.produce(0, third+"\x0a\x0a\x02e\x06EUR")
+		r.stopped(protocol.IngestionFailing, `has changed the default of "currency"`)
+		r.must(r.tables.AcceptIngestion(r.ctx, "i"))
+		r.awaitCounts(5, 0)
 	})
 }
 
@@ -588,6 +596,42 @@ func TestIngest_OlderRowsGetTheDefaultThatAPersonGivesTheSourcesNewColumn(t *tes
 	})
 }
 
+func TestIngest_WaitsAtANewColumnAlsoIfTheFilterSkipsItsFirstEvent(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.addAtTheSource(protocol.IngestionSpec{Where: "n <> 2"}, `"type":"int32","optional":false`, false)
+		r.stopped(protocol.IngestionFailing, `offset 2: the source gained ["added"]`)
+	})
+}
+
+func TestIngest_ANewIngestionWaitsAtSuchAColumnOnlyIfItsTableHasRows(t *testing.T) {
+	for _, hasRows := range []bool{false, true} {
+		t.Run(fmt.Sprint("has rows ", hasRows), func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				options := protocol.Options{PrimaryKey: []string{"id"}, Buckets: 1, AddColumns: true}
+				r.must(r.tables.CreateTable(r.ctx, "rows", columns(t, "id int32 not null").Schema, options))
+				if hasRows {
+					w, err := r.tables.NewWriter(r.ctx, "rows", tableclient.WriterOptions{})
+					require.NoError(t, err)
+					require.NoError(t, w.Write(arrowtest.Rows(t, arrowtest.Schema("id int32"), "[1]")))
+					require.NoError(t, w.Close())
+				}
+				r.create(protocol.IngestionSpec{Format: protocol.FormatDebezium})
+				c := r.connector()
+				c.keyType, c.fields = "int32", `{"field":"added","type":"int32","optional":false}`
+				c.event("c", `"id":2`, `"added":2`)
+				c.send()
+				if hasRows {
+					r.stopped(protocol.IngestionFailing, `the source gained ["added"]`)
+				} else {
+					r.awaitCounts(1, 0)
+				}
+			})
+		})
+	}
+}
+
 func TestIngest_DoesNotWaitForANewColumnThatItLeavesOut(t *testing.T) {
 	for name, spec := range map[string]protocol.IngestionSpec{"excluded": {Exclude: []string{"added"}}, "extra": {IgnoreExtra: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -597,6 +641,13 @@ func TestIngest_DoesNotWaitForANewColumnThatItLeavesOut(t *testing.T) {
 				r.awaitCounts(3, 0)
 				require.Equal(t, []string{`{"id":1,"n":1}`, `{"id":2,"n":2}`, `{"id":3,"n":3}`}, r.jsonRows())
 				require.Empty(t, r.warnings())
+
+				require.NoError(t, r.alter(`{"exclude":[],"ignore_extra":false}`))
+				c := r.connector()
+				c.keyType, c.fields = "int32", `{"field":"n","type":"int32"},{"field":"added","type":"int32","optional":false}`
+				c.event("c", `"id":4`, `"n":4,"added":4`)
+				c.send()
+				r.awaitCounts(4, 0)
 			})
 		})
 	}

@@ -195,6 +195,12 @@ func (c *Converter) WithholdDefaults(paths []string) {
 	c.leftOut, _ = parseExclusions(paths)
 }
 
+// WasLeftOut reports whether a column is among those of [Converter.WithholdDefaults].
+func (c *Converter) WasLeftOut(column string) bool {
+	_, isLeftOut := c.leftOut.field(column)
+	return isLeftOut
+}
+
 // leftOutWithin returns the paths that are left out within a child array of a value, and whether all of that is.
 func (d destination) leftOutWithin(parent arrow.DataType, name string) (exclusions, bool) {
 	switch {
