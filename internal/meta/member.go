@@ -227,6 +227,25 @@ func (m *Member) Epoch() int64 {
 	return m.epoch
 }
 
+// WithEpoch calls propose with the node's epoch. If that fails with [NodeEpochMismatch] because this process has renewed the epoch
+// meanwhile, it calls it again with the new one. It never passes an epoch of another process.
+func (m *Member) WithEpoch(propose func(epoch int64) error) error {
+	for epoch := m.Epoch(); ; {
+		err := propose(epoch)
+		if !errors.Is(err, NodeEpochMismatch) {
+			return err
+		}
+		row, _ := m.log.View().Node(m.o.Node) // a rejection is answered after its state is published
+		m.mu.Lock()
+		isOwn := row.Incarnation == m.incarnation || row.Incarnation == m.next
+		m.mu.Unlock()
+		if !isOwn || row.Epoch <= epoch {
+			return err
+		}
+		epoch = row.Epoch
+	}
+}
+
 // Incarnation distinguishes the process from others under the node's id.
 func (m *Member) Incarnation() [16]byte {
 	m.mu.Lock()

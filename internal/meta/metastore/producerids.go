@@ -38,19 +38,26 @@ func (p *ProducerIDs) Take(ctx context.Context) (int64, error) {
 	}
 	defer func() { p.turn <- struct{}{} }()
 	if p.left == 0 {
-		allocate := meta.AllocateProducerIDs{Node: p.member.Node(), NodeEpoch: p.member.Epoch(), Count: producerIDBlock}
-		results, err := p.log.Propose(ctx, append(p.log.View().PassProducerIDs(p.now()), allocate)...)
-		if err != nil {
+		if err := p.member.WithEpoch(func(epoch int64) error { return p.reserveBlock(ctx, epoch) }); err != nil {
 			return 0, err
 		}
-		block := results[len(results)-1]
-		if err := block.Err(); err != nil {
-			return 0, err
-		}
-		p.next, p.left = block.ID, block.Count
 	}
 	id := p.next
 	p.next++
 	p.left--
 	return int64(id), nil
+}
+
+func (p *ProducerIDs) reserveBlock(ctx context.Context, nodeEpoch int64) error {
+	allocate := meta.AllocateProducerIDs{Node: p.member.Node(), NodeEpoch: nodeEpoch, Count: producerIDBlock}
+	results, err := p.log.Propose(ctx, append(p.log.View().PassProducerIDs(p.now()), allocate)...)
+	if err != nil {
+		return err
+	}
+	block := results[len(results)-1]
+	if err := block.Err(); err != nil {
+		return err
+	}
+	p.next, p.left = block.ID, block.Count
+	return nil
 }

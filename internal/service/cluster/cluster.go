@@ -147,19 +147,18 @@ func (m *Broker) Join(ctx context.Context, kafka []string, flight string) error 
 	if err := checkStores(o.Meta.View(), o.Env.NodeID, o.Store); err != nil { // others may have registered during the start
 		return err
 	}
-	for m.epoch == 0 {
+	err := o.Member.WithEpoch(func(nodeEpoch int64) error {
 		// Before the registration, or the node would pass for one of an earlier release for a moment, and jobs would move.
 		if err := m.reportAbilities(ctx, o.Meta.View()); err != nil {
 			return err
 		}
-		nodeEpoch := o.Member.Epoch()
-		registered, err := o.Meta.Do(ctx, meta.RegisterBroker{NodeEpoch: nodeEpoch, Broker: meta.Broker{
-			ID: o.Env.NodeID, Directory: o.Data.Identity.DirectoryID, Store: o.Store, Rack: o.Rack, Kafka: kafka, Flight: flight,
-		}})
-		if err != nil && nodeEpoch == o.Member.Epoch() { // a restart of the stream engine renews the epoch
-			return err
-		}
+		broker := meta.Broker{ID: o.Env.NodeID, Directory: o.Data.Identity.DirectoryID, Store: o.Store, Rack: o.Rack, Kafka: kafka, Flight: flight}
+		registered, err := o.Meta.Do(ctx, meta.RegisterBroker{NodeEpoch: nodeEpoch, Broker: broker})
 		m.epoch = registered.ID
+		return err
+	})
+	if err != nil {
+		return err
 	}
 	m.lease.Begin(m.epoch)
 	view := o.Meta.View()

@@ -122,12 +122,23 @@ func (s *Set) raiseLeaderEpochs(ctx context.Context) error {
 		s.env.Log.Warn("the last stop was not clean: logs are checked before they are served", "topics", len(topics))
 	}
 	for chunk := range slices.Chunk(topics, raiseAtOnce) {
-		raise := meta.RaiseLeaderEpochs{Node: s.env.NodeID, NodeEpoch: s.config.Member.Epoch(), Topics: chunk}
-		if _, err := s.meta.Do(ctx, raise); err != nil {
+		if err := s.endTerms(ctx, chunk); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// endTerms raises the leader epochs of partitions, along with other commands that may be applied twice. The stream engine can renew
+// the node's epoch at the same time.
+func (s *Set) endTerms(ctx context.Context, topics []meta.TopicPartitions, others ...meta.Command) error {
+	if len(topics) == 0 {
+		return s.meta.DoAll(ctx, others...)
+	}
+	return s.config.Member.WithEpoch(func(epoch int64) error {
+		raise := meta.RaiseLeaderEpochs{Node: s.env.NodeID, NodeEpoch: epoch, Topics: topics}
+		return s.meta.DoAll(ctx, append([]meta.Command{raise}, others...)...)
+	})
 }
 
 // termsThatEnded lists the partitions that must not continue in the term of the last process.

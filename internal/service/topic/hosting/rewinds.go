@@ -2,6 +2,7 @@ package hosting
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/engine/logdir"
 	"github.com/tidemark-io/tidemark/internal/engine/partition"
@@ -16,7 +17,20 @@ func (s *Set) markShortLogs(ctx context.Context, plans []logPlan) error {
 	for _, dir := range s.data.Found.Partitions {
 		found[dir.Name.Partition] = true
 	}
-	var commands []meta.Command
+	for chunk := range slices.Chunk(plans, marksAtOnce) {
+		if err := s.markShortLogsOf(ctx, chunk, found); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// marksAtOnce is how many marks fit in one entry of the metadata log, along with the raise of their epochs.
+const marksAtOnce = 1000
+
+func (s *Set) markShortLogsOf(ctx context.Context, plans []logPlan, found map[logdir.Partition]bool) error {
+	var ended []meta.TopicPartitions
+	var marks []meta.Command
 	for _, p := range plans {
 		l, err := s.partitions.find(p.id, p.index)
 		isMissing := !found[logdir.Partition{Topic: p.topic, Index: p.index}]
@@ -29,13 +43,11 @@ func (s *Set) markShortLogs(ctx context.Context, plans []logPlan) error {
 			mark.Epoch++
 		case p.clean && !isMissing: // otherwise this start has begun an epoch already
 			mark.Epoch++
-			commands = append(commands, meta.RaiseLeaderEpochs{
-				Node: s.env.NodeID, NodeEpoch: s.config.Member.Epoch(), Topics: []meta.TopicPartitions{{ID: p.id, Partitions: []int32{p.index}}},
-			})
+			ended = append(ended, meta.TopicPartitions{ID: p.id, Partitions: []int32{p.index}})
 		}
-		commands = append(commands, mark.Put())
+		marks = append(marks, mark.Put())
 	}
-	return s.meta.DoAll(ctx, commands...)
+	return s.endTerms(ctx, ended, marks...)
 }
 
 // recordRewinds records where the marked epochs began, for the partitions that this node leads.
