@@ -3,7 +3,6 @@ package metastore
 import (
 	"context"
 	"errors"
-	"sync"
 	"testing"
 	"time"
 
@@ -14,7 +13,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/testing/orders"
 )
 
-// The stream engine of process A renews the node's epoch while a client asks A for a producer id. B then takes the node over.
+// The stream engine of process A renews the node's epoch while the client C asks A for a producer id. B then takes the node over.
 func TestEveryOrderOfARenewalRefusesProducerIDsOnlyToAProcessThatWasTakenOver(t *testing.T) {
 	orders.Explore(t, orders.Bound{Faults: 2}, func(w *orders.World) {
 		metadata := metatest.NewMemory("test")
@@ -27,13 +26,8 @@ func TestEveryOrderOfARenewalRefusesProducerIDsOnlyToAProcessThatWasTakenOver(t 
 			w.Cleanup(member.Close)
 		})
 		var refusal error
-		w.Step("A", "renews its epoch beside a request for an id", func(ctx context.Context) {
-			var renewal sync.WaitGroup
-			defer renewal.Wait()
-			renewal.Go(func() { _, _ = member.Renew(ctx) }) // the engine's next start repeats it
-			time.Sleep(time.Microsecond)                    // so that the renewal is proposed first
-			_, refusal = NewProducerIDs(a, member, time.Now).Take(ctx)
-		})
+		w.Step("A", "renews its epoch", func(ctx context.Context) { _, _ = member.Renew(ctx) }) // the engine's next start repeats it
+		w.Step("C", "asks A for an id", func(ctx context.Context) { _, refusal = NewProducerIDs(a, member, time.Now).Take(ctx) })
 		w.Settle()
 		w.Prepare("B takes the node over", func(ctx context.Context) {
 			if errors.Is(refusal, meta.NodeEpochMismatch) {
