@@ -41,7 +41,9 @@ type facts struct {
 	at Position
 	// producedMs is -1 if the record's timestamp says nothing.
 	producedMs int64
-	last       reason.Reason
+	// existedMs is a time at which the record existed by the servers' clocks. It is before producedMs if the producer's ran ahead.
+	existedMs int64
+	last      reason.Reason
 	// isRedacted means that only the errors table's copy is left, without the excluded fields.
 	isRedacted bool
 	// nextOffset is where the ingestion's saved progress stands in the record's partition.
@@ -101,12 +103,12 @@ func decide(f facts) (why reason.Reason, stays bool) {
 		return why, true
 	}
 	switch {
-	case slices.ContainsFunc(f.doubts, f.hasNewer), f.forgottenUntilMs > 0 && f.forgottenUntilMs >= f.producedMs:
+	case slices.ContainsFunc(f.doubts, f.hasNewer), f.forgottenUntilMs > 0 && f.forgottenUntilMs >= f.existedMs:
 		return reason.Newf(reason.OrderUnknown,
 			"not replayed: its key could not be compared with those of later records, which may have been stored under other settings"+reason.RebuildHint), true
 	case !f.inTopic:
 		return reason.Newf(reason.OrderUnknown, "not replayed: the topic no longer has it, so a newer record of its key may be gone too"), true
-	case f.unknownUntilMs > 0 && f.unknownUntilMs >= f.producedMs:
+	case f.unknownUntilMs > 0 && f.unknownUntilMs >= f.existedMs:
 		return reason.Newf(reason.OrderUnknown,
 			"not replayed: the table's changelog does not go back to its time, so a newer write of its key would not show"+reason.RebuildHint), true
 	}
@@ -136,7 +138,7 @@ func (f facts) hasNewer(changes keyChanges) bool {
 
 // newerThan compares within a partition by offset, and otherwise by time.
 func (f facts) newerThan(changes keyChanges) (why reason.Reason, found bool) {
-	if changes.writtenMs > 0 && changes.writtenMs >= f.producedMs {
+	if changes.writtenMs > 0 && changes.writtenMs >= f.existedMs {
 		return reason.ForWrittenSince(), true
 	}
 	for _, c := range changes.records {

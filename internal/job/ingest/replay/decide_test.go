@@ -38,8 +38,8 @@ func TestWhyARecordStays(t *testing.T) {
 		"an earlier time in another partition":    {func(f *facts) { f.keys[0] = inPartition(1, 50, 99) }, stored},
 		"a write at its time":                     {func(f *facts) { f.keys[0].writtenMs = 100 }, reason.WrittenSince},
 		"a write before it":                       {func(f *facts) { f.keys[0].writtenMs = 99 }, stored},
-		"no timestamp and no write":               {func(f *facts) { f.producedMs = -1 }, stored},
-		"no timestamp and any write":              {func(f *facts) { f.producedMs, f.keys[0].writtenMs = -1, 1 }, reason.WrittenSince},
+		"no timestamp and no write":               {func(f *facts) { f.producedMs, f.existedMs = -1, -1 }, stored},
+		"no timestamp and any write":              {func(f *facts) { f.existedMs, f.keys[0].writtenMs = -1, 1 }, reason.WrittenSince},
 		"the topic has lost it":                   {func(f *facts) { f.inTopic = false }, reason.OrderUnknown},
 		"compaction has replaced it":              {func(f *facts) { f.inTopic, f.keys[0] = false, inPartition(0, 11, 101) }, reason.NewerRecord},
 		"the changelog begins after it":           {func(f *facts) { f.unknownUntilMs = 100 }, reason.OrderUnknown},
@@ -50,7 +50,7 @@ func TestWhyARecordStays(t *testing.T) {
 		"the row would have kept a part of it":    {func(f *facts) { f.order, f.keys[0] = mergedInOrder, inPartition(0, 11, 101) }, reason.OutOfOrder},
 	} {
 		f := facts{
-			at: Position{Offset: 10}, producedMs: 100, last: reason.Reason{Code: reason.DoesNotFit}, nextOffset: 11, order: lastWins, inTopic: true,
+			at: Position{Offset: 10}, producedMs: 100, existedMs: 100, last: reason.Reason{Code: reason.DoesNotFit}, nextOffset: 11, order: lastWins, inTopic: true,
 			keys: []keyChanges{{}},
 		}
 		c.change(&f)

@@ -45,8 +45,10 @@ type history struct {
 type candidate struct {
 	changes []change
 	// sum tells it from another record at its offset, after the partition has lost records.
-	sum     uint64
-	inTopic bool
+	sum uint64
+	// timestamp is the record's, and existedMs as in [facts].
+	timestamp, existedMs int64
+	inTopic              bool
 }
 
 type keyState struct {
@@ -87,7 +89,7 @@ func (h *history) producedMs(record *convert.Record) int64 {
 
 // addCandidate takes a record of the sweep. All of them come before anything else is shown.
 func (h *history) addCandidate(record *convert.Record, changes []change) {
-	h.candidates[positionOf(record)] = &candidate{changes: changes, sum: sumOf(record)}
+	h.candidates[positionOf(record)] = &candidate{changes: changes, sum: sumOf(record), timestamp: record.Timestamp, existedMs: h.producedMs(record)}
 	if len(changes) == 0 {
 		return
 	}
@@ -98,6 +100,16 @@ func (h *history) addCandidate(record *convert.Record, changes []change) {
 	for _, c := range changes {
 		h.byKey[c.key] = &keyState{}
 	}
+}
+
+// sawRejection takes a time at which the errors table had a record, before the topic and the changelog are shown.
+func (h *history) sawRejection(at Position, timestamp, rejectedMs int64) {
+	c := h.candidates[at]
+	if c == nil || len(c.changes) == 0 || c.timestamp != timestamp {
+		return
+	}
+	c.existedMs = min(c.existedMs, rejectedMs)
+	h.oldestMs = min(h.oldestMs, rejectedMs)
 }
 
 // firstOffsets returns the least offset of a candidate with a key, for each partition that has one.
@@ -223,7 +235,9 @@ func (h *history) decide(row *Row) (why reason.Reason, stays bool) {
 		at: positionOf(&row.Record), producedMs: h.producedMs(&row.Record), last: row.Reason, nextOffset: h.nextOffset(row.Record.Partition),
 		isRedacted: row.isRedacted, truncation: h.truncation, order: h.order, unknownUntilMs: h.unknownUntilMs, forgottenUntilMs: h.forgottenUntilMs,
 	}
+	f.existedMs = f.producedMs
 	if c := h.candidates[f.at]; c != nil {
+		f.existedMs = c.existedMs
 		f.inTopic = c.inTopic
 		for _, change := range c.changes {
 			state := h.byKey[change.key]

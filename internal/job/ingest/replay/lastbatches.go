@@ -52,7 +52,8 @@ func (c *changelog) lastBatches(ctx context.Context) (*lastBatches, error) {
 func (c *changelog) findLastBatches(ctx context.Context, table *tablecatalog.Table, found *lastBatches) error {
 	isComparable := haveSameKey(table, c.table)
 	return c.eachBucket(ctx, table, func(ctx context.Context, _ routing.Target, bucket protocol.Bucket) error {
-		return c.scan(ctx, table, bucket, flightrpc.Selection{Timestamp: new(c.sinceMs())}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
+		// A producer's clock may have run ahead, so a batch from before a candidate's timestamp can have later records.
+		return c.scan(ctx, table, bucket, flightrpc.Selection{Timestamp: new(c.job.SinceMs)}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
 			isOwn := b.Info.Source != c.job.State.Run && slices.Contains(c.job.OwnSources, b.Info.Source)
 			switch {
 			case rows.NumRows() == 0 || !isOwn:

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -55,7 +56,7 @@ func TestEveryOrderOfTwoReplaysAndAWriterKeepsNewerRows(t *testing.T) {
 	orders.Explore(t, orders.Bound{Faults: 2}, func(w *orders.World) {
 		r := newRig(w.T, keyed)
 		want := map[int64]int64{}
-		w.Prepare("three records are rejected, and a replay begins", func(ctx context.Context) {
+		w.Prepare("four records are rejected, and a replay begins", func(ctx context.Context) {
 			r.produce(0, event{key: 1, value: `{"new":1}`, width: 1})
 			want[2] = r.produce(0, event{key: 2, value: `{"new":2}`, width: 1}).id
 			earlier := r.produce(0, event{key: 4, value: `{"old":4,"new":3}`, isHeld: true})
@@ -63,6 +64,9 @@ func TestEveryOrderOfTwoReplaysAndAWriterKeepsNewerRows(t *testing.T) {
 			later := r.produce(0, event{key: 3, value: `{"old":3,"new":4}`, isHeld: true})
 			require.NoError(w.T, r.append(ctx, ingestionSource, []*event{earlier, later}, nil))
 			want[3], want[4] = later.id, earlier.id
+			want[5] = r.produce(0, event{key: 5, value: `{"new":5}`, width: 1, leadMs: 1000}).id + 1
+			r.overwrite(event{key: 5})
+			r.node.Jump(2 * time.Second)
 			r.keyPaths = []string{"new"}
 			r.unrecordedUntilMs = math.MaxInt64
 			r.width = 1
@@ -86,8 +90,8 @@ func TestEveryOrderOfTwoReplaysAndAWriterKeepsNewerRows(t *testing.T) {
 				}
 				isStored[id] = true
 			})
-			if counted := r.state.Moved + r.state.Skipped + r.state.Kept; counted < 3 {
-				w.Failf("only %d of 3 records are counted", counted)
+			if counted := r.state.Moved + r.state.Skipped + r.state.Kept; counted < 4 {
+				w.Failf("only %d of 4 records are counted", counted)
 			}
 		})
 	})

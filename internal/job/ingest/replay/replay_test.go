@@ -3,10 +3,12 @@ package replay
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
+	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/reason"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
@@ -50,6 +52,33 @@ func TestWrittenSinceStaysFinalWhenTheWriteNoLongerShows(t *testing.T) {
 			require.Equal(r.t, map[int64]int64{7: e.id + 1}, r.rows())
 			r.sources = append(r.sources, 0) // the other writer's changes now pass for the ingestion's own
 		}
+	})
+}
+
+func TestAWriteAfterARejectionIsNewerAlthoughTheProducersClockRanAhead(t *testing.T) {
+	withRig(t, keyed, func(r *rig) {
+		r.overwrite(event{key: 8})
+		replaced := r.produce(0, event{key: 7, width: 2, leadMs: 1000})
+		newer := r.produce(0, event{key: 8, width: 2, leadMs: 1000})
+		r.overwrite(event{key: 7})
+		r.node.Jump(2 * time.Second)
+		r.width = 2
+		r.replay()
+		require.Equal(r.t, map[int64]int64{7: newer.id + 1, 8: newer.id}, r.rows())
+		require.Equal(r.t, reason.ForWrittenSince(), r.kept(r.state.Run)[replaced])
+	})
+}
+
+func TestABatchOfAnEarlierReleaseKeepsOutARecordWhoseClockRanAhead(t *testing.T) {
+	withRig(t, keyed, func(r *rig) {
+		replaced := r.produce(0, event{key: 7, isHeld: true, leadMs: 1000})
+		later := r.produce(0, event{key: 7, value: `{"k":8}`, leadMs: 1000})
+		r.node.Jump(2 * time.Second) // as if the errors table's changelog no longer had the first rejection
+		require.NoError(r.t, r.Reject(r.ctx, []convert.Record{*replaced.record}, []convert.Failure{{Err: errTooWide}}))
+		r.unrecordedUntilMs = r.node.Now().UnixMilli()
+		r.replay()
+		require.Equal(r.t, map[int64]int64{7: later.id}, r.rows())
+		require.Equal(r.t, reason.OrderUnknown, r.kept(r.state.Run)[replaced].Code)
 	})
 }
 

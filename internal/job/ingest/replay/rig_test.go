@@ -53,6 +53,8 @@ type event struct {
 	record *convert.Record
 	// isHeld leaves it to the test to store a record that fits.
 	isHeld bool
+	// leadMs is how far the producer's clock runs ahead.
+	leadMs int64
 }
 
 // rig is an [Ingestion] with a topic in memory. Its table "t" and its errors table are on a real node, in virtual time.
@@ -130,7 +132,7 @@ func (r *rig) add(e event) *event {
 // produce appends a record to the topic and ingests it.
 func (r *rig) produce(partition int32, e event) *event {
 	added := r.add(e)
-	record := convert.Record{Partition: partition, Offset: r.ends[partition], Timestamp: r.node.Now().UnixMilli(), Key: fmt.Append(nil, e.key)}
+	record := convert.Record{Partition: partition, Offset: r.ends[partition], Timestamp: r.node.Now().UnixMilli() + e.leadMs, Key: fmt.Append(nil, e.key)}
 	if !e.deletes {
 		record.Value = fmt.Appendf(nil, `{"k":%d,"id":%d}`, e.key, added.id)
 	}

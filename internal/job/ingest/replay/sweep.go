@@ -52,6 +52,9 @@ func (s *sweep) examine(ctx context.Context) error {
 		return err
 	}
 	if h.order != anyOrder {
+		if err := j.Errors.rejections(ctx, h.sawRejection); err != nil {
+			return err
+		}
 		if err := s.readTopic(ctx, keys); err != nil {
 			return err
 		}
