@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/base/cmdline"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowtext"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
@@ -16,10 +17,9 @@ import (
 // A migration can give a new column values in the source's older rows that none of Debezium's events has. Null would be wrong there,
 // and only a person knows the values. So the ingestion waits until the table has the column, with or without a default.
 
-// findUnknownBackfill returns the first row's event that the run can wait for, because of such columns that are not among the known ones.
-// part is nil if there is none.
+// findUnknownBackfill returns the first row's event with such columns that are not among the known ones. part is nil if there is none.
 func (r *run) findUnknownBackfill(primaryKey []string, changes *convert.Changes, isKnown func(name string) bool) (part *convert.Part, names []string) {
-	if len(changes.Events) == 0 || len(primaryKey) == 0 || r.def.IgnoreExtra || !r.mayAwaitRebuild() { // a log's events did lack the column
+	if len(changes.Events) == 0 || len(primaryKey) == 0 || r.def.IgnoreExtra { // a log's events did lack the column
 		return nil, nil
 	}
 	for i, each := range changes.Rows {
@@ -43,6 +43,9 @@ func (r *run) findUnknownBackfill(primaryKey []string, changes *convert.Changes,
 
 // planFirstBackfill keeps such a column out of a new table, if the first event lacks it. Otherwise the plan is zero.
 func (r *run) planFirstBackfill(primaryKey []string, changes *convert.Changes) plan {
+	if !r.mayAwaitRebuild() {
+		return plan{}
+	}
 	first := slices.IndexFunc(changes.Events, func(e convert.Event) bool { return len(e.Columns) > 0 })
 	isInFirst := func(name string) bool {
 		return slices.ContainsFunc(changes.Events[first].Columns, func(c convert.SourceColumn) bool { return c.Name == name })
@@ -57,7 +60,7 @@ func (r *run) planFirstBackfill(primaryKey []string, changes *convert.Changes) p
 func (r *run) planBackfill(ctx context.Context, table *tablecatalog.Table, records []convert.Record, changes *convert.Changes) (plan, error) {
 	schema := table.Newest().Schema
 	part, names := r.findUnknownBackfill(table.Options.PrimaryKey, changes, schema.HasField)
-	if part == nil {
+	if part == nil || table.ID == 0 { // the draft of a dry run has no rows
 		return plan{}, nil
 	}
 	var added []arrow.Field
@@ -72,9 +75,16 @@ func (r *run) planBackfill(ctx context.Context, table *tablecatalog.Table, recor
 	case r.worker.definitions.isEmpty(ctx, table):
 		return plan{}, nil
 	}
-	return r.awaitDecision(records, fmt.Errorf("the source gained %q, whose values in older rows no event has; if that was a constant, use SQL's "+
+	cause := fmt.Errorf("the source gained %q, whose values in older rows no event has; if that was a constant, use SQL's "+
 		"ADD COLUMN with it as the DEFAULT, and otherwise run `%s` and take an incremental snapshot",
-		names, tableCommand("alter", table, "--add", arrowtext.FormatFields(added))))
+		names, cmdline.Join("tidemark", "table", "alter", r.def.Table, "--add", arrowtext.FormatFields(added)))
+	switch {
+	case r.def.Refills != "": // its successor goes on waiting, or else the rebuild stops
+		return plan{}, r.worker.blockedByRecord(records[0].Partition, records[0].Offset, cause)
+	case r.mayAwaitRebuild():
+		return r.awaitDecision(records, cause)
+	}
+	return failing(cause), nil
 }
 
 // mayLackBackfill reports whether a table's older rows may differ from the source's in a column that an event of a batch has gained.

@@ -147,9 +147,13 @@ func (rf *Refills) RefillProgress(refill rebuild.Refill, staged *tablecatalog.Ta
 		result.Behind += max(wanted.position(partition).Next-next, 0)
 		result.Ahead += max(next-current.position(partition).Next, 0)
 	}
-	if got.Failed == r.next.Version {
-		result.Failure = got.Failure
+	if got.Failed != r.next.Version {
+		return result, nil
 	}
+	if got.Blocked != nil && got.Blocked.Record != nil && result.Behind > 0 {
+		return result, &rebuild.StopError{Reason: "the table needs a column first", Findings: []string{got.Blocked.Record.Reason}}
+	}
+	result.Failure = got.Failure
 	return result, nil
 }
 

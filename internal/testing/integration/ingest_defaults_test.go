@@ -596,6 +596,60 @@ func TestIngest_OlderRowsGetTheDefaultThatAPersonGivesTheSourcesNewColumn(t *tes
 	})
 }
 
+func TestIngest_StillWaitsAtANewColumnAfterARebuild(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.addAtTheSource(protocol.IngestionSpec{}, `"type":"int32","optional":false`, false)
+		r.stopped(protocol.IngestionFailing, `the source gained ["added"]`)
+		r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
+		r.stopped(protocol.IngestionFailing, `offset 1: the source gained ["added"]`)
+		require.NotContains(t, r.columnTypes(), "added")
+	})
+}
+
+func TestIngest_ARebuildStopsAtAColumnThatWasExcludedAndWhoseOlderValuesNoEventHas(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.addAtTheSource(protocol.IngestionSpec{Exclude: []string{"added"}}, `"type":"int32","optional":false`, false)
+		r.awaitCounts(3, 0)
+		stopped := r.rebuild(protocol.RebuildIngestion{}, `{"exclude":[]}`, protocol.RebuildStopped)
+		require.Contains(t, fmt.Sprint(stopped.Findings), "tidemark table alter default.rows --add 'added int32'")
+
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Add: columns(t, "added int32")}))
+		r.rebuild(protocol.RebuildIngestion{}, `{"exclude":[]}`, protocol.RebuildDone)
+		require.Contains(t, r.jsonRows(), `{"id":2,"n":2,"added":2}`)
+	})
+}
+
+func TestIngest_AReplayDoesNotAddAColumnWhoseOlderValuesNoEventHas(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.addAtTheSource(protocol.IngestionSpec{}, `"type":"int32","optional":false`, false)
+		for _, offset := range []string{"1", "2"} {
+			r.stopped(protocol.IngestionFailing, "offset "+offset+": the source gained")
+			r.resume(protocol.ResumeIngestion{Skip: true})
+		}
+		r.awaitCounts(1, 2)
+		require.Equal(t, protocol.IngestionReplay{Kept: 2}, r.replay())
+		require.NotContains(t, r.columnTypes(), "added")
+	})
+}
+
+func TestIngest_WaitsAtANewColumnInABacklogWhoseFirstPartitionHasOnlyNewerEvents(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 2)
+		c := r.connector()
+		c.keyType, c.fields, c.partition = "int32", `{"field":"n","type":"int32"}`, 1
+		c.event("c", `"id":1`, `"n":1`)
+		c.fields += `,{"field":"added","type":"int32","optional":false}`
+		c.partition = 0
+		c.event("c", `"id":2`, `"n":2,"added":2`)
+		c.send()
+		r.create(debezium)
+		r.stopped(protocol.IngestionFailing, `the source gained ["added"]`)
+	})
+}
+
 func TestIngest_WaitsAtANewColumnAlsoIfTheFilterSkipsItsFirstEvent(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
