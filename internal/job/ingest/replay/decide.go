@@ -103,7 +103,10 @@ func decide(f facts) (why reason.Reason, stays bool) {
 		return why, true
 	}
 	switch {
-	case slices.ContainsFunc(f.doubts, f.hasNewer), f.forgottenUntilMs > 0 && f.forgottenUntilMs >= f.existedMs:
+	case slices.ContainsFunc(f.keys, f.mayHaveNewer), slices.ContainsFunc(f.upsertsOfDeleted, f.mayHaveNewer), f.mayHaveNewer(f.recordKey):
+		return reason.Newf(reason.OrderUnknown,
+			"not replayed: its producer's clock ran ahead, so a record of its key in another partition may be newer"+reason.RebuildHint), true
+	case slices.ContainsFunc(f.doubts, f.mayHaveNewer), f.forgottenUntilMs > 0 && f.forgottenUntilMs >= f.existedMs:
 		return reason.Newf(reason.OrderUnknown,
 			"not replayed: its key could not be compared with those of later records, which may have been stored under other settings"+reason.RebuildHint), true
 	case !f.inTopic:
@@ -134,6 +137,12 @@ func (f facts) newerChange() (why reason.Reason, found bool) {
 func (f facts) hasNewer(changes keyChanges) bool {
 	_, found := f.newerThan(changes)
 	return found
+}
+
+// mayHaveNewer is [facts.hasNewer] without trust in the producer's clock.
+func (f facts) mayHaveNewer(changes keyChanges) bool {
+	f.producedMs = f.existedMs
+	return f.hasNewer(changes)
 }
 
 // newerThan compares within a partition by offset, and otherwise by time.

@@ -51,6 +51,11 @@ func (c *changelog) lastBatches(ctx context.Context) (*lastBatches, error) {
 
 func (c *changelog) findLastBatches(ctx context.Context, table *tablecatalog.Table, found *lastBatches) error {
 	isComparable := haveSameKey(table, c.table)
+	firstOffsets := c.history.firstOffsets()
+	followsCandidate := func(r protocol.SourceRange) bool {
+		first, known := firstOffsets[r.Partition]
+		return known && r.Last > first
+	}
 	return c.eachBucket(ctx, table, func(ctx context.Context, _ routing.Target, bucket protocol.Bucket) error {
 		// A producer's clock may have run ahead, so a batch from before a candidate's timestamp can have later records.
 		return c.scan(ctx, table, bucket, flightrpc.Selection{Timestamp: new(c.job.SinceMs)}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
@@ -60,6 +65,8 @@ func (c *changelog) findLastBatches(ctx context.Context, table *tablecatalog.Tab
 				return true, nil
 			case b.Info.CommitTimestamp >= c.job.UnrecordedUntilMs:
 				return false, nil
+			case b.Info.CommitTimestamp < c.sinceMs() && !slices.ContainsFunc(b.Info.SourceRanges, followsCandidate):
+				return true, nil
 			case !isComparable:
 				c.sawGap(b.Info.CommitTimestamp)
 				return true, nil

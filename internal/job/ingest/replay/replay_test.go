@@ -69,6 +69,18 @@ func TestAWriteAfterARejectionIsNewerAlthoughTheProducersClockRanAhead(t *testin
 	})
 }
 
+func TestALaterRecordOfAnotherPartitionKeepsOutARecordWhoseClockRanAhead(t *testing.T) {
+	withRig(t, keyed, func(r *rig) {
+		replaced := r.produce(0, event{key: 7, width: 1, leadMs: 1000})
+		later := r.produce(1, event{key: 7})
+		r.node.Jump(2 * time.Second)
+		r.width = 1
+		r.replay()
+		require.Equal(r.t, map[int64]int64{7: later.id}, r.rows())
+		require.Equal(r.t, reason.OrderUnknown, r.kept(r.state.Run)[replaced].Code)
+	})
+}
+
 func TestABatchOfAnEarlierReleaseKeepsOutARecordWhoseClockRanAhead(t *testing.T) {
 	withRig(t, keyed, func(r *rig) {
 		replaced := r.produce(0, event{key: 7, isHeld: true, leadMs: 1000})
