@@ -43,7 +43,7 @@ func (r *run) findUnknownBackfill(primaryKey []string, changes *convert.Changes,
 
 // planFirstBackfill keeps such a column out of a new table, if the first event lacks it. Otherwise the plan is zero.
 func (r *run) planFirstBackfill(primaryKey []string, changes *convert.Changes) plan {
-	if !r.mayAwaitRebuild() {
+	if !r.mayAwaitRebuild() && !r.def.isReplaying() {
 		return plan{}
 	}
 	first := slices.IndexFunc(changes.Events, func(e convert.Event) bool { return len(e.Columns) > 0 })
@@ -60,7 +60,7 @@ func (r *run) planFirstBackfill(primaryKey []string, changes *convert.Changes) p
 func (r *run) planBackfill(ctx context.Context, table *tablecatalog.Table, records []convert.Record, changes *convert.Changes) (plan, error) {
 	schema := table.Newest().Schema
 	part, names := r.findUnknownBackfill(table.Options.PrimaryKey, changes, schema.HasField)
-	if part == nil || table.ID == 0 { // the draft of a dry run has no rows
+	if _, isDryRun := r.target.(*draft); part == nil || isDryRun {
 		return plan{}, nil
 	}
 	var added []arrow.Field
@@ -72,8 +72,9 @@ func (r *run) planBackfill(ctx context.Context, table *tablecatalog.Table, recor
 		return plan{}, nil
 	case len(records) > 1:
 		return isolating(part.Index[0]), nil
-	case r.worker.definitions.isEmpty(ctx, table):
-		return plan{}, nil
+	}
+	if isEmpty, err := r.worker.definitions.isEmpty(ctx, table); isEmpty || err != nil {
+		return plan{}, err
 	}
 	cause := fmt.Errorf("the source gained %q, whose values in older rows no event has; if that was a constant, use SQL's "+
 		"ADD COLUMN with it as the DEFAULT, and otherwise run `%s` and take an incremental snapshot",

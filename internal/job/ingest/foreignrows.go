@@ -14,18 +14,20 @@ import (
 // noteEarlierRows makes a table remember that it had rows before a definition began, unless those are the ingestion's own.
 func (ds *definitions) noteEarlierRows(ctx context.Context, d *definition) error {
 	t := ds.tableOf(d)
-	if t == nil || t.Lifecycle.Edit != "" || len(d.FormerSources) > 0 || ds.isEmpty(ctx, t) {
+	if t == nil || t.Lifecycle.Edit != "" || len(d.FormerSources) > 0 {
+		return nil
+	}
+	if isEmpty, _ := ds.isEmpty(ctx, t); isEmpty { // a table that cannot be counted may have rows
 		return nil
 	}
 	return ds.o.Catalog.NoteEdit(ctx, t.ID, tablecatalog.OtherSource)
 }
 
-// isEmpty is false if the rows cannot be counted.
-func (ds *definitions) isEmpty(ctx context.Context, t *tablecatalog.Table) bool {
+func (ds *definitions) isEmpty(ctx context.Context, t *tablecatalog.Table) (bool, error) {
 	ctx, cancel := context.WithTimeout(auth.WithoutSession(ctx), recountTimeout)
 	defer cancel()
 	counted, err := ds.o.Tables.Plans.Count(ctx, t.Name, flightrpc.Selection{})
-	return err == nil && counted.Rows == 0
+	return err == nil && counted.Rows == 0, err
 }
 
 // noteSharedRows makes a table that other ingestions go on filling remember a definition that is about to be removed.

@@ -104,7 +104,8 @@ func (r *run) planFormerNames(table *tablecatalog.Table, changes *convert.Change
 }
 
 // chooseNames takes the columns of an event. A former name is a new column instead if the event also has the renamed one, or if
-// the event before it had neither. For a dropped one, [run.planRename] then asks a person.
+// the event before it had neither. For a dropped one, [run.planRename] then asks a person. A refill or a replay reads old events,
+// among them the one that first had the column, so the event before tells it nothing.
 func (r *run) chooseNames(table *tablecatalog.Table, columns []convert.SourceColumn) chosenNames {
 	has := func(columns []convert.SourceColumn, name string) bool {
 		return slices.ContainsFunc(columns, func(c convert.SourceColumn) bool { return c.Name == name })
@@ -126,7 +127,7 @@ func (r *run) chooseNames(table *tablecatalog.Table, columns []convert.SourceCol
 			chosen.names[c.Name] = change
 			chosen.dropped = append(chosen.dropped, c)
 		case change.IsDropped, has(columns, change.Name), slices.Contains(table.Options.PrimaryKey, change.Name):
-		case isOld || has(before, change.Name):
+		case isOld || has(before, change.Name) || !r.mayAwaitRebuild():
 			chosen.names[c.Name] = change
 		}
 	}

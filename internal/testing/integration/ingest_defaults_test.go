@@ -621,6 +621,44 @@ func TestIngest_ARebuildStopsAtAColumnThatWasExcludedAndWhoseOlderValuesNoEventH
 	})
 }
 
+func TestIngest_ARebuildFollowsAColumnThatTheSourceAddedAndThenRenamed(t *testing.T) {
+	for _, optional := range []string{"true", "false"} {
+		t.Run("optional "+optional, func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				r.addAtTheSource(protocol.IngestionSpec{}, `"type":"int32","optional":`+optional, false)
+				if optional == "false" {
+					r.stopped(protocol.IngestionFailing, `the source gained ["added"]`)
+					r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Add: columns(t, "added int32")}))
+				}
+				r.awaitCounts(3, 0)
+				c := r.connector()
+				c.keyType, c.fields = "int32", `{"field":"n","type":"int32"},{"field":"renamed","type":"int32","optional":`+optional+`}`
+				c.event("c", `"id":4`, `"n":4,"renamed":4`)
+				c.send()
+				r.stopped(protocol.IngestionFailing, `the source lost ["added"]`)
+				r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Rename: map[string]string{"added": "renamed"}}))
+				r.awaitCounts(4, 0)
+				want := r.jsonRows()
+				require.Contains(t, want, `{"id":2,"n":2,"renamed":2}`)
+				r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
+				require.Equal(t, want, r.jsonRows())
+			})
+		})
+	}
+}
+
+func TestIngest_AReplayThatCreatesTheTableLeavesOutAColumnWhoseOlderValuesNoEventHas(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.addAtTheSource(protocol.IngestionSpec{Where: "n = 'text'"}, `"type":"int32","optional":false`, true)
+		r.awaitCounts(0, 3)
+		require.NoError(t, r.alter(`{"where":""}`))
+		require.Equal(t, protocol.IngestionReplay{Moved: 1, Kept: 2}, r.replay())
+		require.Equal(t, []string{`{"id":1,"n":1}`}, r.jsonRows())
+	})
+}
+
 func TestIngest_AReplayDoesNotAddAColumnWhoseOlderValuesNoEventHas(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
