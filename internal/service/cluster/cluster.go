@@ -149,7 +149,7 @@ func (m *Broker) Join(ctx context.Context, kafka []string, flight string) error 
 	}
 	err := o.Member.WithEpoch(func(nodeEpoch int64) error {
 		// Before the registration, or the node would pass for one of an earlier release for a moment, and jobs would move.
-		if err := m.reportAbilities(ctx, o.Meta.View()); err != nil {
+		if err := m.reportAbilities(ctx, o.Meta.View(), nodeEpoch); err != nil {
 			return err
 		}
 		broker := meta.Broker{ID: o.Env.NodeID, Directory: o.Data.Identity.DirectoryID, Store: o.Store, Rack: o.Rack, Kafka: kafka, Flight: flight}

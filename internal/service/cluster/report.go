@@ -45,16 +45,18 @@ func (m *Broker) report(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	view := m.o.Meta.View()
-	err := errors.Join(m.unfence(ctx, view), m.keepPosition(ctx, view), m.reportOfflineBuckets(ctx, view), m.reportAbilities(ctx, view))
+	err := errors.Join(
+		m.unfence(ctx, view), m.keepPosition(ctx, view), m.reportOfflineBuckets(ctx, view), m.reportAbilities(ctx, view, m.o.Member.Epoch()),
+	)
 	if err != nil {
 		m.o.Env.Log.Debug("the node cannot update its state in the metadata", "error", err)
 	}
 }
 
-func (m *Broker) reportAbilities(ctx context.Context, view *meta.State) error {
+func (m *Broker) reportAbilities(ctx context.Context, view *meta.State, nodeEpoch int64) error {
 	report := placement.AbilityReport{Abilities: m.parts.Abilities(), BrokerEpoch: m.epoch}
 	if m.epoch == 0 {
-		report.NodeEpoch = m.o.Member.Epoch()
+		report.NodeEpoch = nodeEpoch
 	}
 	_, err := m.o.Meta.Propose(ctx, report.Commands(view, m.o.Env.NodeID)...)
 	return err
