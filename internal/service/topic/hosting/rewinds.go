@@ -26,7 +26,7 @@ func (s *Set) markShortLogs(ctx context.Context, plans []logPlan) error {
 }
 
 // marksAtOnce is how many marks fit in one entry of the metadata log, along with the raise of their epochs.
-const marksAtOnce = 1000
+const marksAtOnce = meta.MaxCommands - 1
 
 func (s *Set) markShortLogsOf(ctx context.Context, plans []logPlan, found map[logdir.Partition]bool) error {
 	var ended []meta.TopicPartitions
