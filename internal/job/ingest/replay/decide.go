@@ -39,9 +39,10 @@ const (
 // facts is everything on which the decision about one record depends. Times are in ms since 1970.
 type facts struct {
 	at Position
-	// producedMs is -1 if the record's timestamp says nothing.
+	// producedMs is the record's timestamp, or -1 if it has none.
 	producedMs int64
-	// existedMs is a time at which the record existed by the servers' clocks. It is before producedMs if the producer's ran ahead.
+	// existedMs is a time at which the record existed by the servers' clocks, or -1 if none is known. It is before producedMs if the
+	// producer's clock ran ahead.
 	existedMs int64
 	last      reason.Reason
 	// isRedacted means that only the errors table's copy is left, without the excluded fields.
@@ -105,7 +106,7 @@ func decide(f facts) (why reason.Reason, stays bool) {
 	switch {
 	case slices.ContainsFunc(f.keys, f.mayHaveNewer), slices.ContainsFunc(f.upsertsOfDeleted, f.mayHaveNewer), f.mayHaveNewer(f.recordKey):
 		return reason.Newf(reason.OrderUnknown,
-			"not replayed: its producer's clock ran ahead, so a record of its key in another partition may be newer"+reason.RebuildHint), true
+			"not replayed: its timestamp is missing or ran ahead, so a stored change of its key may be newer"+reason.RebuildHint), true
 	case slices.ContainsFunc(f.doubts, f.mayHaveNewer), f.forgottenUntilMs > 0 && f.forgottenUntilMs >= f.existedMs:
 		return reason.Newf(reason.OrderUnknown,
 			"not replayed: its key could not be compared with those of later records, which may have been stored under other settings"+reason.RebuildHint), true
@@ -141,13 +142,14 @@ func (f facts) hasNewer(changes keyChanges) bool {
 
 // mayHaveNewer is [facts.hasNewer] without trust in the producer's clock.
 func (f facts) mayHaveNewer(changes keyChanges) bool {
+	f.existedMs = max(f.existedMs, 0)
 	f.producedMs = f.existedMs
 	return f.hasNewer(changes)
 }
 
 // newerThan compares within a partition by offset, and otherwise by time.
 func (f facts) newerThan(changes keyChanges) (why reason.Reason, found bool) {
-	if changes.writtenMs > 0 && changes.writtenMs >= f.existedMs {
+	if changes.writtenMs > 0 && f.existedMs >= 0 && changes.writtenMs >= f.existedMs {
 		return reason.ForWrittenSince(), true
 	}
 	for _, c := range changes.records {

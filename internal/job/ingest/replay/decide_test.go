@@ -39,7 +39,7 @@ func TestWhyARecordStays(t *testing.T) {
 		"a write at its time":                     {func(f *facts) { f.keys[0].writtenMs = 100 }, reason.WrittenSince},
 		"a write before it":                       {func(f *facts) { f.keys[0].writtenMs = 99 }, stored},
 		"no timestamp and no write":               {func(f *facts) { f.producedMs, f.existedMs = -1, -1 }, stored},
-		"no timestamp and any write":              {func(f *facts) { f.existedMs, f.keys[0].writtenMs = -1, 1 }, reason.WrittenSince},
+		"no timestamp and any write":              {func(f *facts) { f.existedMs, f.keys[0].writtenMs = -1, 1 }, reason.OrderUnknown},
 		"the topic has lost it":                   {func(f *facts) { f.inTopic = false }, reason.OrderUnknown},
 		"compaction has replaced it":              {func(f *facts) { f.inTopic, f.keys[0] = false, inPartition(0, 11, 101) }, reason.NewerRecord},
 		"the changelog begins after it":           {func(f *facts) { f.unknownUntilMs = 100 }, reason.OrderUnknown},

@@ -79,8 +79,8 @@ func sumOf(record *convert.Record) uint64 {
 	return maphash.Comparable(sumSeed, [3]uint64{uint64(record.Timestamp), maphash.Bytes(sumSeed, record.Key), maphash.Bytes(sumSeed, record.Value)})
 }
 
-// producedMs returns a candidate's timestamp. One in the future says nothing of when it was produced, and counts as the earliest.
-func (h *history) producedMs(record *convert.Record) int64 {
+// existedMs returns a candidate's timestamp, or -1 if that is in the future and so says nothing of when it was produced.
+func (h *history) existedMs(record *convert.Record) int64 {
 	if record.Timestamp > h.nowMs {
 		return -1
 	}
@@ -89,11 +89,11 @@ func (h *history) producedMs(record *convert.Record) int64 {
 
 // addCandidate takes a record of the sweep. All of them come before anything else is shown.
 func (h *history) addCandidate(record *convert.Record, changes []change) {
-	h.candidates[positionOf(record)] = &candidate{changes: changes, sum: sumOf(record), timestamp: record.Timestamp, existedMs: h.producedMs(record)}
+	h.candidates[positionOf(record)] = &candidate{changes: changes, sum: sumOf(record), timestamp: record.Timestamp, existedMs: h.existedMs(record)}
 	if len(changes) == 0 {
 		return
 	}
-	h.oldestMs = min(h.oldestMs, max(h.producedMs(record), 0))
+	h.oldestMs = min(h.oldestMs, max(h.existedMs(record), 0))
 	if record.Key != nil {
 		h.byRecordKey[string(record.Key)] = &keyChanges{}
 	}
@@ -108,7 +108,9 @@ func (h *history) sawRejection(at Position, timestamp, rejectedMs int64) {
 	if c == nil || len(c.changes) == 0 || c.timestamp != timestamp {
 		return
 	}
-	c.existedMs = min(c.existedMs, rejectedMs)
+	if c.existedMs < 0 || rejectedMs < c.existedMs {
+		c.existedMs = rejectedMs
+	}
 	h.oldestMs = min(h.oldestMs, rejectedMs)
 }
 
@@ -232,10 +234,10 @@ func (h *history) sawReplayed(key string, byLatestWrite bool) {
 // decide returns why a row of the errors table stays there, given what has been shown so far.
 func (h *history) decide(row *Row) (why reason.Reason, stays bool) {
 	f := facts{
-		at: positionOf(&row.Record), producedMs: h.producedMs(&row.Record), last: row.Reason, nextOffset: h.nextOffset(row.Record.Partition),
+		at: positionOf(&row.Record), producedMs: row.Record.Timestamp, last: row.Reason, nextOffset: h.nextOffset(row.Record.Partition),
 		isRedacted: row.isRedacted, truncation: h.truncation, order: h.order, unknownUntilMs: h.unknownUntilMs, forgottenUntilMs: h.forgottenUntilMs,
 	}
-	f.existedMs = f.producedMs
+	f.existedMs = h.existedMs(&row.Record)
 	if c := h.candidates[f.at]; c != nil {
 		f.existedMs = c.existedMs
 		f.inTopic = c.inTopic

@@ -69,6 +69,18 @@ func TestAWriteAfterARejectionIsNewerAlthoughTheProducersClockRanAhead(t *testin
 	})
 }
 
+func TestARecordFromTheFutureReplacesOnlyWritesFromBeforeItsRejection(t *testing.T) {
+	withRig(t, keyed, func(r *rig) {
+		r.overwrite(event{key: 8})
+		r.produce(0, event{key: 7, width: 1, leadMs: 1e9})
+		newer := r.produce(0, event{key: 8, width: 1, leadMs: 1e9})
+		r.overwrite(event{key: 7})
+		r.width = 1
+		require.Equal(r.t, protocol.IngestionReplay{Moved: 1, Kept: 1, Superseded: 1}, r.replay())
+		require.Equal(r.t, map[int64]int64{7: newer.id + 1, 8: newer.id}, r.rows())
+	})
+}
+
 func TestALaterRecordOfAnotherPartitionKeepsOutARecordWhoseClockRanAhead(t *testing.T) {
 	withRig(t, keyed, func(r *rig) {
 		replaced := r.produce(0, event{key: 7, width: 1, leadMs: 1000})
