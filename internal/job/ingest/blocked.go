@@ -44,7 +44,7 @@ func firstBlocker(failures []supervisor.Failure) *blocker {
 func (w *worker) blockedByRecord(partition int32, offset int64, cause error) error {
 	return &blockedError{
 		by:    blocker{Record: &obstacle{Partition: partition, Offset: offset, Reason: supervisor.Shorten(cause.Error())}},
-		cause: tablejob.Lasting(fmt.Errorf("%w; 'tidemark ingest resume %s --skip' goes on without it", cause, w.def.Name)),
+		cause: tablejob.Lasting(fmt.Errorf("%w; 'tidemark ingest resume %s --skip' skips this one record", cause, w.def.Name)),
 	}
 }
 

@@ -1,15 +1,20 @@
 package ingest
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/tidemark-io/tidemark/internal/format/arrow/arrowcast"
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
+	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
+	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
 
@@ -39,6 +44,32 @@ func (w *worker) checkDefaults(changed []convert.ChangedDefault) error {
 // isUndecided reports whether no user has accepted that the table lacks a default.
 func (d *definition) isUndecided(changed convert.ChangedDefault) bool {
 	return !convert.ContainsDefault(d.resolved().Defaults, changed)
+}
+
+// checkSameDefaults refuses to decode a topic again after SET DEFAULT or DROP DEFAULT, since those must not change the stored rows whose
+// records lack the field.
+func (rf *Refills) checkSameDefaults(d *definition, dropped []string) error {
+	t := rf.definitions.tableOf(d)
+	if t == nil {
+		return nil
+	}
+	for at, column := range t.Newest().Schema.Fields() {
+		first, err := arrowcast.RetypeDefault(firstVersionOf(t, t.Newest().Fields[at]), column)
+		former := arrowcast.DefaultOf(first).JSON
+		if err != nil || former == arrowcast.DefaultOf(column).JSON || slices.Contains(dropped, column.Name) {
+			continue
+		}
+		return tableservice.Errorf(tableservice.Precondition, "the default of column %q was %s at first, so the rebuild would change older rows "+
+			"whose records lack it; set that default again, %s", column.Name, cmp.Or(former, "null"), rebuild.AllowLossHint)
+	}
+	return nil
+}
+
+// firstVersionOf returns a column as it was when the table got it. The table must have the column.
+func firstVersionOf(t *tablecatalog.Table, id int32) arrow.Field {
+	first := slices.IndexFunc(t.Versions, func(v arrowcast.Version) bool { return slices.Contains(v.Fields, id) })
+	version := t.Versions[first]
+	return version.Schema.Field(slices.Index(version.Fields, id))
 }
 
 // addChangedDefaults gives the columns of a rebuild the latest defaults. It leaves out those that the rebuild changes otherwise. The

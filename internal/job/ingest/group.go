@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/tidemark-io/tidemark/internal/job/ingest/convert"
@@ -54,6 +55,9 @@ func (f *follower) withoutHeld(g group) group {
 func (f *follower) confine(ctx context.Context, g group, cause error) (again []group, err error) {
 	// The first records make the table together, and merged partitions wait for each other.
 	if f.def.TableID == 0 || f.merged || ctx.Err() != nil {
+		if blocked, ok := errors.AsType[*blockedError](cause); ok && blocked.by.Record != nil {
+			cause = fmt.Errorf("%s: %w", storingPart(blocked.by.Record.Partition), cause)
+		}
 		return nil, cause
 	}
 	if err := f.check(ctx); err != nil {

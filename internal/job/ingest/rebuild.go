@@ -82,6 +82,9 @@ func (rf *Refills) planRebuild(ctx context.Context, body protocol.RebuildIngesti
 	if err := rf.checkNoRenames(&next); err != nil && !body.AllowLoss {
 		return nil, err
 	}
+	if err := rf.checkSameDefaults(d, body.Drop); err != nil && !body.AllowLoss {
+		return nil, err
+	}
 	if plan.start, err = rf.refillStart(ctx, d, body.AllowLoss); err != nil {
 		return nil, err
 	}

@@ -596,6 +596,28 @@ func TestIngest_OlderRowsGetTheDefaultThatAPersonGivesTheSourcesNewColumn(t *tes
 	})
 }
 
+func TestIngest_ARebuildIsRefusedWhileAColumnHasAnotherDefaultThanItsOlderRows(t *testing.T) {
+	simulation.Run(t, func(t *testing.T) {
+		r := newIngestRig(t, 1)
+		r.addAtTheSource(protocol.IngestionSpec{}, `"type":"int32","optional":false`, false)
+		r.stopped(protocol.IngestionFailing, `the source gained ["added"]`)
+		withDefault := func(text string) protocol.Schema {
+			f := arrowcast.WithDefault(columns(t, "added int32").Field(0), arrowcast.Default{JSON: text})
+			return protocol.Schema{Schema: arrow.NewSchema([]arrow.Field{f}, nil)}
+		}
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Add: withDefault("7")}))
+		r.awaitCounts(3, 0)
+		for _, later := range []string{"8", ""} {
+			r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: withDefault(later)}))
+			_, err := r.startRebuild(protocol.RebuildIngestion{}, "{}")
+			require.ErrorContains(t, err, `the default of column "added" was 7 at first`)
+		}
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: withDefault("7")}))
+		r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
+		require.Contains(t, r.jsonRows(), `{"id":1,"n":1,"added":7}`)
+	})
+}
+
 func TestIngest_StillWaitsAtANewColumnAfterARebuild(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)
@@ -684,7 +706,7 @@ func TestIngest_WaitsAtANewColumnInABacklogWhoseFirstPartitionHasOnlyNewerEvents
 		c.event("c", `"id":2`, `"n":2,"added":2`)
 		c.send()
 		r.create(debezium)
-		r.stopped(protocol.IngestionFailing, `the source gained ["added"]`)
+		r.stopped(protocol.IngestionFailing, `storing partition 0: offset 0: the source gained ["added"]`)
 	})
 }
 
