@@ -106,7 +106,7 @@ func decide(f facts) (why reason.Reason, stays bool) {
 	switch {
 	case slices.ContainsFunc(f.keys, f.mayHaveNewer), slices.ContainsFunc(f.upsertsOfDeleted, f.mayHaveNewer), f.mayHaveNewer(f.recordKey):
 		return reason.Newf(reason.OrderUnknown,
-			"not replayed: its timestamp is missing or ran ahead, so a stored change of its key may be newer"+reason.RebuildHint), true
+			"not replayed: a timestamp is missing or ran ahead, so a stored change of its key may be newer"+reason.RebuildHint), true
 	case slices.ContainsFunc(f.doubts, f.mayHaveNewer), f.forgottenUntilMs > 0 && f.forgottenUntilMs >= f.existedMs:
 		return reason.Newf(reason.OrderUnknown,
 			"not replayed: its key could not be compared with those of later records, which may have been stored under other settings"+reason.RebuildHint), true
@@ -140,11 +140,11 @@ func (f facts) hasNewer(changes keyChanges) bool {
 	return found
 }
 
-// mayHaveNewer is [facts.hasNewer] without trust in the producer's clock.
+// mayHaveNewer is [facts.hasNewer], but also true where a timestamp that is missing or ran ahead leaves the order open.
 func (f facts) mayHaveNewer(changes keyChanges) bool {
-	f.existedMs = max(f.existedMs, 0)
-	f.producedMs = f.existedMs
-	return f.hasNewer(changes)
+	isPlausible := f.existedMs >= 0 && f.existedMs == f.producedMs
+	isUnordered := func(c recordChange) bool { return c.Partition != f.at.Partition && (!isPlausible || c.timeMs < 0) }
+	return f.hasNewer(changes) || (changes.writtenMs > 0 && f.existedMs < 0) || slices.ContainsFunc(changes.records, isUnordered)
 }
 
 // newerThan compares within a partition by offset, and otherwise by time.
@@ -156,7 +156,7 @@ func (f facts) newerThan(changes keyChanges) (why reason.Reason, found bool) {
 		if c.Partition == f.at.Partition && c.Offset > f.at.Offset {
 			return reason.Newf(reason.NewerRecord, "not replayed: the newer record at offset %d has its key", c.Offset), true
 		}
-		if c.Partition != f.at.Partition && c.timeMs >= f.producedMs {
+		if c.Partition != f.at.Partition && f.producedMs >= 0 && c.timeMs >= f.producedMs {
 			return reason.Newf(reason.NewerRecord, "not replayed: a newer record in partition %d has its key", c.Partition), true
 		}
 	}

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"hash/maphash"
 	"math"
 	"math/bits"
@@ -48,7 +49,11 @@ type candidate struct {
 	sum uint64
 	// timestamp is the record's, and existedMs as in [facts].
 	timestamp, existedMs int64
-	inTopic              bool
+	// rejectedMs is the earliest time at which the errors table's changelog has it, or 0. rejections is by how many its inserts there
+	// exceed its deletes, so that time is of a replay if this is not positive.
+	rejectedMs int64
+	rejections int
+	inTopic    bool
 }
 
 type keyState struct {
@@ -102,16 +107,31 @@ func (h *history) addCandidate(record *convert.Record, changes []change) {
 	}
 }
 
-// sawRejection takes a time at which the errors table had a record, before the topic and the changelog are shown.
-func (h *history) sawRejection(at Position, timestamp, rejectedMs int64) {
-	c := h.candidates[at]
-	if c == nil || len(c.changes) == 0 || c.timestamp != timestamp {
-		return
+// sawRejection takes a change of the errors table.
+func (h *history) sawRejection(r rejection) {
+	switch c := h.candidates[r.Position]; {
+	case c == nil || c.timestamp != r.timestamp:
+	case r.isDelete:
+		c.rejections--
+	default:
+		c.rejections++
+		c.rejectedMs = min(cmp.Or(c.rejectedMs, r.commitMs), r.commitMs)
 	}
-	if c.existedMs < 0 || rejectedMs < c.existedMs {
-		c.existedMs = rejectedMs
+}
+
+// correctTimes follows the changes of the errors table, and precedes the topic and the table's changelog.
+func (h *history) correctTimes() {
+	for _, c := range h.candidates {
+		isPlausible := c.existedMs >= 0 && c.existedMs <= c.rejectedMs
+		if c.rejectedMs == 0 || isPlausible || len(c.changes) == 0 {
+			continue
+		}
+		c.existedMs = -1
+		if c.rejections > 0 {
+			c.existedMs = c.rejectedMs
+		}
+		h.oldestMs = min(h.oldestMs, max(c.existedMs, 0))
 	}
-	h.oldestMs = min(h.oldestMs, rejectedMs)
 }
 
 // firstOffsets returns the least offset of a candidate with a key, for each partition that has one.

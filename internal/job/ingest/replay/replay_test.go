@@ -69,16 +69,55 @@ func TestAWriteAfterARejectionIsNewerAlthoughTheProducersClockRanAhead(t *testin
 	})
 }
 
-func TestARecordFromTheFutureReplacesOnlyWritesFromBeforeItsRejection(t *testing.T) {
+func TestARecordWithoutAUsableTimestampReplacesOnlyWritesFromBeforeItsRejection(t *testing.T) {
+	for name, e := range map[string]event{"future": {width: 2, leadMs: 1e9}, "none": {width: 2, lacksTimestamp: true}} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, keyed, func(r *rig) {
+				r.overwrite(event{key: 8})
+				r.produce(1, event{key: 9})
+				var rejected []*event
+				for _, e.key = range []int64{7, 8, 9} {
+					rejected = append(rejected, r.produce(0, e))
+				}
+				r.overwrite(event{key: 7})
+				r.replay()
+				r.width = 2
+				r.replay()
+				require.Equal(r.t, map[int64]int64{7: rejected[2].id + 1, 8: rejected[1].id, 9: 1}, r.rows())
+				kept := r.kept(r.state.Run)
+				require.Equal(r.t, reason.WrittenSince, kept[rejected[0]].Code)
+				require.Equal(r.t, reason.OrderUnknown, kept[rejected[2]].Code)
+			})
+		})
+	}
+}
+
+func TestTheErrorsTableShowsWhenARecordEnteredAndLeftEachRun(t *testing.T) {
 	withRig(t, keyed, func(r *rig) {
-		r.overwrite(event{key: 8})
-		r.produce(0, event{key: 7, width: 1, leadMs: 1e9})
-		newer := r.produce(0, event{key: 8, width: 1, leadMs: 1e9})
-		r.overwrite(event{key: 7})
-		r.width = 1
-		require.Equal(r.t, protocol.IngestionReplay{Moved: 1, Kept: 1, Superseded: 1}, r.replay())
-		require.Equal(r.t, map[int64]int64{7: newer.id + 1, 8: newer.id}, r.rows())
+		e := r.produce(0, event{key: 7, width: 1, leadMs: 1000})
+		r.replay()
+		deletes := map[bool]int{}
+		require.NoError(r.t, r.errors.rejections(r.ctx, func(seen rejection) {
+			require.Equal(r.t, e.record.Timestamp, seen.timestamp)
+			require.Less(r.t, seen.commitMs, seen.timestamp)
+			deletes[seen.isDelete]++
+		}))
+		require.Equal(r.t, map[bool]int{false: 2, true: 1}, deletes)
 	})
+}
+
+func TestAReplaysOwnRejectionDoesNotStandForAFirstOneThatIsGone(t *testing.T) {
+	h := newHistory(lastWins, nil, func(int32) int64 { return 1 }, 100)
+	row := Row{Record: convert.Record{Timestamp: 1000}}
+	changed := change{key: "k"}
+	h.addCandidate(&row.Record, []change{changed})
+	h.sawRejection(rejection{timestamp: 1000, commitMs: 50})
+	h.sawRejection(rejection{timestamp: 1000, commitMs: 51, isDelete: true})
+	h.correctTimes()
+	h.sawRecord(&row.Record, storedKeys{})
+	h.sawWrite(changed, 20)
+	why, _ := h.decide(&row)
+	require.Equal(t, reason.OrderUnknown, why.Code)
 }
 
 func TestALaterRecordOfAnotherPartitionKeepsOutARecordWhoseClockRanAhead(t *testing.T) {

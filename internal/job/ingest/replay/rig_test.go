@@ -54,7 +54,8 @@ type event struct {
 	// isHeld leaves it to the test to store a record that fits.
 	isHeld bool
 	// leadMs is how far the producer's clock runs ahead.
-	leadMs int64
+	leadMs         int64
+	lacksTimestamp bool
 }
 
 // rig is an [Ingestion] with a topic in memory. Its table "t" and its errors table are on a real node, in virtual time.
@@ -133,6 +134,9 @@ func (r *rig) add(e event) *event {
 func (r *rig) produce(partition int32, e event) *event {
 	added := r.add(e)
 	record := convert.Record{Partition: partition, Offset: r.ends[partition], Timestamp: r.node.Now().UnixMilli() + e.leadMs, Key: fmt.Append(nil, e.key)}
+	if e.lacksTimestamp {
+		record.Timestamp = -1
+	}
 	if !e.deletes {
 		record.Value = fmt.Appendf(nil, `{"k":%d,"id":%d}`, e.key, added.id)
 	}

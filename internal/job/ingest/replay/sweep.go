@@ -55,6 +55,7 @@ func (s *sweep) examine(ctx context.Context) error {
 		if err := j.Errors.rejections(ctx, h.sawRejection); err != nil {
 			return err
 		}
+		h.correctTimes()
 		if err := s.readTopic(ctx, keys); err != nil {
 			return err
 		}

@@ -269,35 +269,6 @@ func (e ErrorsTable) Scan(ctx context.Context, run uint64, selection flightrpc.S
 	return nil
 }
 
-// rejections visits each change that the table's changelog still has, of any run, with the record's timestamp and the commit time.
-func (e ErrorsTable) rejections(ctx context.Context, visit func(at Position, timestamp, rejectedMs int64)) error {
-	t, err := e.Catalog.Table(e.Name())
-	if err != nil {
-		return err
-	}
-	selection := flightrpc.Selection{Columns: []string{"partition", "offset", "timestamp"}, Timestamp: new(int64(0))}
-	for bucket := range t.Buckets {
-		ticket := flightrpc.Scan{
-			Op: flightrpc.OpScan, Bucket: protocol.Bucket{Table: uint64(t.ID), Bucket: bucket}, Selection: selection, MaxBytes: -1, MarkSource: true,
-		}
-		err := rowscan.Bucket(auth.WithoutSession(ctx), e.Tables, ticket, nil, func(batch arrow.RecordBatch, b tableservice.Batch) (bool, error) {
-			if batch.NumRows() == 0 {
-				return true, nil
-			}
-			partitions := column(batch, "partition").(*array.Int32)
-			offsets := column(batch, "offset").(*array.Int64)
-			for row, timestamp := range column(batch, "timestamp").(*array.Timestamp).TimestampValues() {
-				visit(Position{Partition: partitions.Value(row), Offset: offsets.Value(row)}, int64(timestamp), b.Info.CommitTimestamp)
-			}
-			return true, nil
-		})
-		if err != nil {
-			return fmt.Errorf("reading the changelog of table %q: %w", t.Name, err)
-		}
-	}
-	return nil
-}
-
 // rows visits whole rows in batches.
 func (e ErrorsTable) rows(ctx context.Context, run uint64, selection flightrpc.Selection, visit func([]Row) error) error {
 	return e.Scan(ctx, run, selection, func(batch arrow.RecordBatch) error {
