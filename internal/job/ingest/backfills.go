@@ -73,8 +73,12 @@ func (r *run) planBackfill(ctx context.Context, table *tablecatalog.Table, recor
 	case len(records) > 1:
 		return isolating(part.Index[0]), nil
 	}
-	if isEmpty, err := r.worker.definitions.isEmpty(ctx, table); isEmpty || err != nil {
-		return plan{}, err
+	isEmpty, err := r.worker.definitions.isEmpty(ctx, table)
+	if err != nil {
+		return plan{}, fmt.Errorf("counting the rows that lack %q: %w", names, err)
+	}
+	if isEmpty {
+		return plan{}, nil
 	}
 	cause := fmt.Errorf("the source gained %q, whose values in older rows no event has; if that was a constant, use SQL's "+
 		"ADD COLUMN with it as the DEFAULT, and otherwise run `%s` and take an incremental snapshot",

@@ -47,29 +47,40 @@ func (d *definition) isUndecided(changed convert.ChangedDefault) bool {
 }
 
 // checkSameDefaults refuses to decode a topic again after SET DEFAULT or DROP DEFAULT, since those must not change the stored rows whose
-// records lack the field.
-func (rf *Refills) checkSameDefaults(d *definition, dropped []string) error {
+// records lack the field. It leaves out the columns that the rebuild is asked to change.
+func (rf *Refills) checkSameDefaults(d *definition, shape protocol.Reshape) error {
 	t := rf.definitions.tableOf(d)
 	if t == nil {
 		return nil
 	}
 	for at, column := range t.Newest().Schema.Fields() {
-		first, err := arrowcast.RetypeDefault(firstVersionOf(t, t.Newest().Fields[at]), column)
-		former := arrowcast.DefaultOf(first).JSON
-		if err != nil || former == arrowcast.DefaultOf(column).JSON || slices.Contains(dropped, column.Name) {
+		isChanged := slices.Contains(shape.Drop, column.Name) || (shape.Types.Schema != nil && shape.Types.HasField(column.Name))
+		former, wasReplaced := replacedDefault(t, t.Newest().Fields[at])
+		if !wasReplaced || former == arrowcast.DefaultOf(column).JSON || isChanged || slices.Contains(t.Options.PrimaryKey, column.Name) {
 			continue
 		}
-		return tableservice.Errorf(tableservice.Precondition, "the default of column %q was %s at first, so the rebuild would change older rows "+
-			"whose records lack it; set that default again, %s", column.Name, cmp.Or(former, "null"), rebuild.AllowLossHint)
+		return tableservice.Errorf(tableservice.Precondition, "the default of column %q was %s at first, and a rebuild gives the present one to "+
+			"all rows whose records lack the field; set the first one again if they should have that, %s", column.Name, cmp.Or(former, "null"), rebuild.AllowLossHint)
 	}
 	return nil
 }
 
-// firstVersionOf returns a column as it was when the table got it. The table must have the column.
-func firstVersionOf(t *tablecatalog.Table, id int32) arrow.Field {
-	first := slices.IndexFunc(t.Versions, func(v arrowcast.Version) bool { return slices.Contains(v.Fields, id) })
-	version := t.Versions[first]
-	return version.Schema.Field(slices.Index(version.Fields, id))
+// replacedDefault returns the JSON of the first default that a column has lost other than by a change of its type.
+func replacedDefault(t *tablecatalog.Table, id int32) (text string, found bool) {
+	var before arrow.Field
+	for _, version := range t.Versions {
+		at := slices.Index(version.Fields, id)
+		if at < 0 {
+			continue
+		}
+		column := version.Schema.Field(at)
+		former := arrowcast.DefaultOf(before).JSON
+		if arrow.TypeEqual(before.Type, column.Type) && former != arrowcast.DefaultOf(column).JSON {
+			return former, true
+		}
+		before = column
+	}
+	return "", false
 }
 
 // addChangedDefaults gives the columns of a rebuild the latest defaults. It leaves out those that the rebuild changes otherwise. The

@@ -82,7 +82,7 @@ func (rf *Refills) planRebuild(ctx context.Context, body protocol.RebuildIngesti
 	if err := rf.checkNoRenames(&next); err != nil && !body.AllowLoss {
 		return nil, err
 	}
-	if err := rf.checkSameDefaults(d, body.Drop); err != nil && !body.AllowLoss {
+	if err := rf.checkSameDefaults(d, plan.request.Reshape); err != nil && !body.AllowLoss {
 		return nil, err
 	}
 	if plan.start, err = rf.refillStart(ctx, d, body.AllowLoss); err != nil {
