@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -217,8 +218,10 @@ func TestANodeThatLagsSendsNoProducerBackToItsFormerProxy(t *testing.T) {
 			n.lagsBehind.Store(true)
 		}
 		z.set(backend.ZoneTools, "monitor") // the last change that is notified
-		require.NoError(t, z.u.setForCluster(backend.ZoneWrites, "other"))
+		// The change is answered only once every node has it, so the nodes are asked between its commit and its answer.
 		var asks sync.WaitGroup
+		asks.Go(func() { assert.NoError(t, z.u.setForCluster(backend.ZoneWrites, "other")) })
+		synctest.Wait()
 		for node := range 3 {
 			asks.Go(func() {
 				req := kmsg.NewPtrMetadataRequest()
