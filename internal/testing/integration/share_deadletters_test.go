@@ -19,7 +19,7 @@ import (
 // deadLetters waits for n records of dlq.jobs, and returns the key, the value and the headers' values of each.
 func (s *shareRig) deadLetters(n int) (letters []string) {
 	c := s.connect(kgo.ConsumeTopics("dlq.jobs"))
-	ctx, cancel := context.WithTimeout(s.ctx, testTimeout)
+	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
 	for len(letters) < n {
 		fetched := c.PollFetches(ctx)
@@ -41,7 +41,7 @@ func (s *shareRig) awaitFailures(want ...shareapi.Failures) {
 		got, err := shareapi.FetchFailures(s.ctx, s.client, "g")
 		require.NoError(t, err)
 		require.Equal(t, want, got)
-	}, testTimeout, 10*time.Millisecond)
+	}, patience, 10*time.Millisecond)
 }
 
 func TestShare_AFailedRecordIsFinishedOnlyOnceTheDeadLetterTopicHasIt(t *testing.T) {
