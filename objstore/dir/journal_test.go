@@ -390,6 +390,16 @@ func TestAJournalSurvivesTheFailureOfEveryCall(t *testing.T) {
 	}
 }
 
+func TestAnOwnerCanPutAKeyAgainThatAnotherStoreHasDeleted(t *testing.T) {
+	disk := memfs.New()
+	owner, other := asWriter(open(t, disk, "store")), open(t, disk, "store")
+	putWindows(t, owner, 0, 3)
+	require.NoError(t, other.Delete(t.Context(), windowKey(1)))
+	require.NoError(t, owner.PutIfAbsent(t.Context(), windowKey(1), []byte("again")))
+	require.ErrorIs(t, owner.PutIfAbsent(t.Context(), windowKey(2), []byte("again")), objstore.ErrExists)
+	require.Equal(t, "again", contents(t, other)[windowKey(1)])
+}
+
 func TestStoresAgreeOnAFolderWithAJournalAfterRandomCalls(t *testing.T) {
 	random := rand.New(rand.NewPCG(sweep.Seed(t), 0))
 	for range sweep.Count(20, 500) {

@@ -1,6 +1,7 @@
 package dir
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -103,7 +104,12 @@ func (j *journal) isOpen() (bool, error) {
 func (j *journal) putAsOwner(ctx context.Context, op objstore.Op, name string, data []byte) (isStored bool, _ error) {
 	o := j.owner
 	if op != objstore.OpPut && j.records[name] != nil {
-		return false, fs.ErrExist
+		isOpen, err := j.isOpen()
+		if err != nil || isOpen {
+			return false, cmp.Or(err, fs.ErrExist)
+		}
+		j.resign() // whoever has sealed the journal may have deleted the record
+		return false, nil
 	}
 	isRecord := op == objstore.OpPutIfAbsent && len(data) <= journalhint.MaxObjectBytes && !o.files[name]
 	if isRecord {
