@@ -70,7 +70,7 @@ func requestsAfter(t *testing.T, rounds int) (requests map[string]int) {
 
 		count := func(work string, n int) {
 			requests[work] = n
-			require.LessOrEqual(b, store.Scans(), 4, "%s may only notice the histories of the WAL and the catalog", work)
+			require.LessOrEqual(b, store.Scans(), 5, "%s may only notice the histories of the WAL and the catalog, and look for the WAL's first object", work)
 		}
 		store.Scans()
 		before := requestsOf(writer.link)

@@ -33,7 +33,7 @@ func TestTimesAreRoundedUpWithinTheirBoundAndOnlyIfThereAreMany(t *testing.T) {
 		if len(exact) < manyTimes {
 			require.Equal(t, exact, rounded)
 		} else {
-			require.Less(t, len(slices.Compact(rounded)), 500)
+			require.Less(t, len(slices.Compact(rounded)), 700, "a hundred for each doubling of the age")
 		}
 	}
 }
