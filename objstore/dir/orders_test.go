@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -147,5 +148,24 @@ func TestEveryOrderOfASealAndTheBeginningOfAJournal(t *testing.T) {
 		c.Step("B", "puts a fence ahead", c.fences("B", "3"))
 		c.Step("A", "begins a journal", c.writes(owner, "1", "2", "3"))
 		c.Step("C", "puts a fence", c.fences("C", "2", "4"))
+	})
+}
+
+func TestEveryOrderOfADeleteAndTheOwnersSecondPutOfItsKey(t *testing.T) {
+	exploreContest(t, func(c *contest) {
+		owner, other := asWriter(c.store("A")), c.store("B")
+		const key = walFolder + "2"
+		c.Prepare("A begins a journal, and appends", func(ctx context.Context) {
+			c.writes(owner, "1")(ctx)
+			require.NoError(c.T, owner.PutIfAbsent(ctx, key, []byte("first")))
+		})
+		var isDeleted atomic.Bool
+		c.Step("B", "deletes the record", func(ctx context.Context) { isDeleted.Store(other.Delete(ctx, key) == nil) })
+		c.Step("A", "puts its key again", func(ctx context.Context) {
+			isFree := isDeleted.Load()
+			if err := owner.PutIfAbsent(ctx, key, []byte("second")); isFree && errors.Is(err, objstore.ErrExists) {
+				c.Failf("A was refused a key that B had deleted")
+			}
+		})
 	})
 }
