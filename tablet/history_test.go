@@ -70,7 +70,11 @@ func requestsAfter(t *testing.T, rounds int) (requests map[string]int) {
 
 		count := func(work string, n int) {
 			requests[work] = n
-			require.LessOrEqual(b, store.Scans(), 5, "%s may only notice the histories of the WAL and the catalog, and look for the WAL's first object", work)
+			maxScans := 4
+			if work == "a start after a crash" { // which also looks for the WAL's first object
+				maxScans++
+			}
+			require.LessOrEqual(b, store.Scans(), maxScans, "%s may only notice the histories of the WAL and the catalog", work)
 		}
 		store.Scans()
 		before := requestsOf(writer.link)
