@@ -86,6 +86,31 @@ func TestIngest_ARecordFromTheFutureIsReplayedUnlessAnotherWriterHasItsKey(t *te
 	})
 }
 
+func TestIngest_TheExpiryOfAnOlderRowDoesNotSupersedeARejectedRecord(t *testing.T) {
+	for _, rebuilds := range []bool{false, true} {
+		t.Run(fmt.Sprint("rebuilds=", rebuilds), func(t *testing.T) {
+			simulation.Run(t, func(t *testing.T) {
+				r := newIngestRig(t, 1)
+				r.create(narrow(t, protocol.Options{PrimaryKey: []string{"k"}, RowTTLMs: (10 * time.Minute).Milliseconds()}))
+				r.produce(0, `{"k":"a","n":1}`)
+				r.caughtUp()
+				<-time.After(6 * time.Minute)
+				r.produce(0, `{"k":"a","n":1000}`)
+				r.caughtUp()
+				<-time.After(6 * time.Minute)
+				require.Empty(t, r.read("rows"))
+				if rebuilds {
+					r.rebuildWith("n int64")
+				} else {
+					r.widen("n int64")
+				}
+				require.Equal(t, protocol.IngestionReplay{Moved: 1}, r.replay())
+				require.Equal(t, []string{`{"k":"a","n":1000}`}, r.read("rows"))
+			})
+		})
+	}
+}
+
 func TestIngest_TheFirstReplayTakesARecordForWhichTheTableGainsAColumn(t *testing.T) {
 	simulation.Run(t, func(t *testing.T) {
 		r := newIngestRig(t, 1)

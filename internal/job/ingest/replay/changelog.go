@@ -151,7 +151,7 @@ func (c *changelog) trimmedUntil(ctx context.Context, table *tablecatalog.Table,
 
 // isForeign reports whether a source belongs to another writer than the ingestion or a rebuild. Most writers have none, which is 0.
 func (c *changelog) isForeign(source uint64) bool {
-	return !slices.Contains(c.job.OwnSources, source) && !c.isCopy(source)
+	return !slices.Contains(c.job.OwnSources, source) && !isCopy(c.table, source)
 }
 
 // changeAt returns the kind of a row's change.
@@ -164,10 +164,14 @@ func changeAt(b tableservice.Batch, row int) byte {
 
 // show passes a batch on to the history. One that came during the sweep is newer than every candidate, whatever its leader's clock says.
 func (c *changelog) show(rows arrow.RecordBatch, b tableservice.Batch, duringSweep bool) {
+	// A row that has expired is no newer than it was before. During the sweep its delete counts, since it makes the bucket ignore the record.
+	if b.Info.Source == tablecatalog.ExpirySource(c.table.ID) && !duringSweep {
+		return
+	}
 	isReplayed := b.Info.Source == c.job.State.Run
 	isOwn := !isReplayed && !c.isForeign(b.Info.Source)
 	var unkeyed []recordChange
-	if isOwn && !c.isCopy(b.Info.Source) {
+	if isOwn && !isCopy(c.table, b.Info.Source) {
 		unkeyed = c.history.unkeyedIn(b.Info.SourceRanges, b.Info.CommitTimestamp)
 	}
 	if rows.NumRows() == 0 || (isOwn && len(unkeyed) == 0) { // the topic has shown the changes of the ingestion

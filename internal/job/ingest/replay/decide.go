@@ -44,7 +44,9 @@ type facts struct {
 	// existedMs is a time at which the record existed by the servers' clocks, or -1 if none is known. It is before producedMs if the
 	// producer's clock ran ahead.
 	existedMs int64
-	last      reason.Reason
+	// marginMs is how long before existedMs the record may have been produced.
+	marginMs int64
+	last     reason.Reason
 	// isRedacted means that only the errors table's copy is left, without the excluded fields.
 	isRedacted bool
 	// nextOffset is where the ingestion's saved progress stands in the record's partition.
@@ -106,18 +108,21 @@ func decide(f facts) (why reason.Reason, stays bool) {
 	switch {
 	case slices.ContainsFunc(f.keys, f.mayHaveNewer), slices.ContainsFunc(f.upsertsOfDeleted, f.mayHaveNewer), f.mayHaveNewer(f.recordKey):
 		return reason.Newf(reason.OrderUnknown,
-			"not replayed: a timestamp is missing or ran ahead, so a stored change of its key may be newer"+reason.RebuildHint), true
-	case slices.ContainsFunc(f.doubts, f.mayHaveNewer), f.forgottenUntilMs > 0 && f.forgottenUntilMs >= f.existedMs:
+			"not replayed: a timestamp is missing or may have run ahead, so a stored change of its key may be newer"+reason.RebuildHint), true
+	case slices.ContainsFunc(f.doubts, f.mayHaveNewer), f.forgottenUntilMs > 0 && f.forgottenUntilMs >= f.earliestMs():
 		return reason.Newf(reason.OrderUnknown,
 			"not replayed: its key could not be compared with those of later records, which may have been stored under other settings"+reason.RebuildHint), true
 	case !f.inTopic:
 		return reason.Newf(reason.OrderUnknown, "not replayed: the topic no longer has it, so a newer record of its key may be gone too"), true
-	case f.unknownUntilMs > 0 && f.unknownUntilMs >= f.existedMs:
+	case f.unknownUntilMs > 0 && f.unknownUntilMs >= f.earliestMs():
 		return reason.Newf(reason.OrderUnknown,
 			"not replayed: the table's changelog does not go back to its time, so a newer write of its key would not show"+reason.RebuildHint), true
 	}
 	return reason.Reason{}, false
 }
+
+// earliestMs returns a time before which the record did not exist.
+func (f facts) earliestMs() int64 { return f.existedMs - f.marginMs }
 
 // newerChange returns the reason that a newer change of any of the record's keys gives.
 func (f facts) newerChange() (why reason.Reason, found bool) {
@@ -144,7 +149,8 @@ func (f facts) hasNewer(changes keyChanges) bool {
 func (f facts) mayHaveNewer(changes keyChanges) bool {
 	isPlausible := f.existedMs >= 0 && f.existedMs == f.producedMs
 	isUnordered := func(c recordChange) bool { return c.Partition != f.at.Partition && (!isPlausible || c.timeMs < 0) }
-	return f.hasNewer(changes) || (changes.writtenMs > 0 && f.existedMs < 0) || slices.ContainsFunc(changes.records, isUnordered)
+	hasUnorderedWrite := changes.writtenMs > 0 && changes.writtenMs >= f.earliestMs()
+	return f.hasNewer(changes) || hasUnorderedWrite || slices.ContainsFunc(changes.records, isUnordered)
 }
 
 // newerThan compares within a partition by offset, and otherwise by time.

@@ -43,6 +43,7 @@ func TestWhyARecordStays(t *testing.T) {
 		"the topic has lost it":                   {func(f *facts) { f.inTopic = false }, reason.OrderUnknown},
 		"compaction has replaced it":              {func(f *facts) { f.inTopic, f.keys[0] = false, inPartition(0, 11, 101) }, reason.NewerRecord},
 		"the changelog begins after it":           {func(f *facts) { f.unknownUntilMs = 100 }, reason.OrderUnknown},
+		"the changelog begins within its margin":  {func(f *facts) { f.unknownUntilMs, f.marginMs = 99, 1 }, reason.OrderUnknown},
 		"the changelog begins before it":          {func(f *facts) { f.unknownUntilMs = 99 }, stored},
 		"a later record with only its record key": {func(f *facts) { f.recordKey = inPartition(0, 11, 101) }, reason.NewerRecord},
 		"one of two rows is replaced":             {func(f *facts) { f.keys = append(f.keys, inPartition(0, 11, 101)) }, reason.OutOfOrder},

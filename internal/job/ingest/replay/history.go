@@ -47,8 +47,8 @@ type candidate struct {
 	changes []change
 	// sum tells it from another record at its offset, after the partition has lost records.
 	sum uint64
-	// timestamp is the record's, and existedMs as in [facts].
-	timestamp, existedMs int64
+	// timestamp is the record's, and existedMs and marginMs are as in [facts].
+	timestamp, existedMs, marginMs int64
 	// rejectedMs is the earliest time at which the errors table's changelog has it, or 0. rejections is by how many its inserts there
 	// exceed its deletes, so that time is of a replay if this is not positive.
 	rejectedMs int64
@@ -119,18 +119,25 @@ func (h *history) sawRejection(r rejection) {
 	}
 }
 
-// correctTimes follows the changes of the errors table, and precedes the topic and the table's changelog.
+// maxClockLeadMs is how far a producer's clock is assumed to run ahead at most. A topic refuses more by default.
+const maxClockLeadMs = 60 * 60 * 1000
+
+// correctTimes follows the changes of the errors table, and precedes the topic and the table's changelog. A timestamp is trusted only
+// if the record's first rejection is known and came after it.
 func (h *history) correctTimes() {
 	for _, c := range h.candidates {
-		isPlausible := c.existedMs >= 0 && c.existedMs <= c.rejectedMs
-		if c.rejectedMs == 0 || isPlausible || len(c.changes) == 0 {
+		isPlausible := c.existedMs >= 0 && (c.rejectedMs == 0 || c.existedMs <= c.rejectedMs)
+		hasFirstRejection := c.rejections > 0
+		switch {
+		case len(c.changes) == 0, isPlausible && hasFirstRejection:
 			continue
-		}
-		c.existedMs = -1
-		if c.rejections > 0 {
+		case hasFirstRejection:
 			c.existedMs = c.rejectedMs
+		case !isPlausible:
+			c.existedMs = -1
 		}
-		h.oldestMs = min(h.oldestMs, max(c.existedMs, 0))
+		c.marginMs = maxClockLeadMs
+		h.oldestMs = min(h.oldestMs, max(c.existedMs-c.marginMs, 0))
 	}
 }
 
@@ -260,6 +267,7 @@ func (h *history) decide(row *Row) (why reason.Reason, stays bool) {
 	f.existedMs = h.existedMs(&row.Record)
 	if c := h.candidates[f.at]; c != nil {
 		f.existedMs = c.existedMs
+		f.marginMs = c.marginMs
 		f.inTopic = c.inTopic
 		for _, change := range c.changes {
 			state := h.byKey[change.key]

@@ -66,6 +66,9 @@ func TestEveryOrderOfTwoReplaysAndAWriterKeepsNewerRows(t *testing.T) {
 			want[3], want[4] = later.id, earlier.id
 			want[5] = r.produce(0, event{key: 5, value: `{"new":5}`, width: 1, leadMs: 1000}).id + 1
 			r.overwrite(event{key: 5})
+			want[6] = int64(len(r.events))
+			r.overwrite(event{key: 6})
+			r.produce(0, event{key: 6, value: `{"new":6}`, width: 1, leadMs: 1000})
 			r.node.Jump(2 * time.Second)
 			r.keyPaths = []string{"new"}
 			r.unrecordedUntilMs = math.MaxInt64

@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark-io/tidemark/internal/format/table/flightrpc"
 	"github.com/tidemark-io/tidemark/internal/format/table/routing"
 	"github.com/tidemark-io/tidemark/internal/meta"
+	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -17,9 +18,9 @@ import (
 // deleted. The old changelog does, but its keys may have other columns or types. So any change of another writer there counts as
 // one that could be of any key, and so does one that may come from a record with an unknown key.
 
-// isCopy reports whether a source belongs to a rebuild's copies.
-func (c *changelog) isCopy(source uint64) bool {
-	return source != 0 && slices.ContainsFunc(c.table.Lifecycle.Predecessors, func(p protocol.Predecessor) bool { return p.Source == source })
+// isCopy reports whether a source belongs to the copies that a rebuild has stored in a table.
+func isCopy(t *tablecatalog.Table, source uint64) bool {
+	return source != 0 && slices.ContainsFunc(t.Lifecycle.Predecessors, func(p protocol.Predecessor) bool { return p.Source == source })
 }
 
 // copiedTables returns the predecessors whose changes may be newer than a candidate, the oldest first.
@@ -55,8 +56,9 @@ func (c *changelog) readPredecessor(ctx context.Context, p protocol.Predecessor)
 	}
 	return c.eachBucket(ctx, table, func(ctx context.Context, _ routing.Target, bucket protocol.Bucket) error {
 		err := c.scan(ctx, table, bucket, flightrpc.Selection{Timestamp: new(c.sinceMs())}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
-			hasUnkeyed := !c.isCopy(b.Info.Source) && len(c.history.unkeyedIn(b.Info.SourceRanges, b.Info.CommitTimestamp)) > 0
-			if rows.NumRows() > 0 && (c.isForeign(b.Info.Source) || hasUnkeyed) {
+			hasUnkeyed := !isCopy(c.table, b.Info.Source) && len(c.history.unkeyedIn(b.Info.SourceRanges, b.Info.CommitTimestamp)) > 0
+			isWrite := c.isForeign(b.Info.Source) && b.Info.Source != tablecatalog.ExpirySource(table.ID)
+			if rows.NumRows() > 0 && (isWrite || hasUnkeyed) {
 				c.sawGap(b.Info.CommitTimestamp)
 			}
 			return true, nil

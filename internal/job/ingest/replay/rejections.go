@@ -36,7 +36,7 @@ func (e ErrorsTable) rejections(ctx context.Context, visit func(rejection)) erro
 			Op: flightrpc.OpScan, Bucket: protocol.Bucket{Table: uint64(t.ID), Bucket: bucket}, Selection: selection, MaxBytes: -1, MarkSource: true,
 		}
 		err := rowscan.Bucket(auth.WithoutSession(ctx), e.Tables, ticket, nil, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
-			if rows.NumRows() > 0 {
+			if rows.NumRows() > 0 && !isCopy(t, b.Info.Source) {
 				eachRejection(rows, b, visit)
 			}
 			return true, nil

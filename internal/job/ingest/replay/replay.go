@@ -11,7 +11,8 @@
 // says whether a record may be stored. The buckets themselves check what is written after the changelog was read.
 //
 // A write counts as newer than a record if it follows the record's timestamp, or the record's rejection as the errors table's changelog
-// has it. An earlier write would have been replaced too if the record had fitted.
+// has it. Unless that rejection is known and follows the timestamp, the producer's clock may have run ahead, so a write of the hour
+// before keeps the record out too.
 //
 // A later record may have been stored under other settings, which read another key from it. So the topic is decoded with each of
 // the settings that the ingestion has had. If none gives a record's key, or an earlier release stored it, the changelog tells which

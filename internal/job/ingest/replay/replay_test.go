@@ -58,6 +58,7 @@ func TestWrittenSinceStaysFinalWhenTheWriteNoLongerShows(t *testing.T) {
 func TestAWriteAfterARejectionIsNewerAlthoughTheProducersClockRanAhead(t *testing.T) {
 	withRig(t, keyed, func(r *rig) {
 		r.overwrite(event{key: 8})
+		r.node.Jump(2 * time.Hour)
 		replaced := r.produce(0, event{key: 7, width: 2, leadMs: 1000})
 		newer := r.produce(0, event{key: 8, width: 2, leadMs: 1000})
 		r.overwrite(event{key: 7})
@@ -69,11 +70,42 @@ func TestAWriteAfterARejectionIsNewerAlthoughTheProducersClockRanAhead(t *testin
 	})
 }
 
-func TestARecordWithoutAUsableTimestampReplacesOnlyWritesFromBeforeItsRejection(t *testing.T) {
+func TestAWriteShortlyBeforeARejectionStaysIfTheProducersClockRanAhead(t *testing.T) {
+	withRig(t, keyed, func(r *rig) {
+		r.overwrite(event{key: 7})
+		r.overwrite(event{key: 8})
+		unordered := r.produce(0, event{key: 7, width: 2, leadMs: 3000})
+		newer := r.produce(0, event{key: 8, width: 2})
+		r.node.Jump(5 * time.Second)
+		r.width = 2
+		r.replay()
+		require.Equal(r.t, map[int64]int64{7: 0, 8: newer.id}, r.rows())
+		require.Equal(r.t, reason.OrderUnknown, r.kept(r.state.Run)[unordered].Code)
+	})
+}
+
+func TestATimestampIsNotTrustedOnceItsRejectionIsGone(t *testing.T) {
+	const producedMs = 10 * maxClockLeadMs
+	for writtenMs, want := range map[int64]reason.Code{producedMs - 3000: reason.OrderUnknown, producedMs - maxClockLeadMs - 1: ""} {
+		h := newHistory(lastWins, nil, func(int32) int64 { return 1 }, 2*producedMs)
+		row := Row{Record: convert.Record{Timestamp: producedMs}}
+		changed := change{key: "k"}
+		h.addCandidate(&row.Record, []change{changed})
+		h.correctTimes()
+		require.EqualValues(t, producedMs-maxClockLeadMs, h.oldestMs)
+		h.sawRecord(&row.Record, storedKeys{})
+		h.sawWrite(changed, writtenMs)
+		why, _ := h.decide(&row)
+		require.Equal(t, want, why.Code)
+	}
+}
+
+func TestARecordWithoutAUsableTimestampReplacesOnlyWritesFromLongBeforeItsRejection(t *testing.T) {
 	for name, e := range map[string]event{"future": {width: 2, leadMs: 1e9}, "none": {width: 2, lacksTimestamp: true}} {
 		t.Run(name, func(t *testing.T) {
 			withRig(t, keyed, func(r *rig) {
 				r.overwrite(event{key: 8})
+				r.node.Jump(2 * time.Hour)
 				r.produce(1, event{key: 9})
 				var rejected []*event
 				for _, e.key = range []int64{7, 8, 9} {
