@@ -13,7 +13,6 @@ import (
 	"github.com/tidemark-io/tidemark/internal/job/rebuild"
 	"github.com/tidemark-io/tidemark/internal/job/tablejob"
 	"github.com/tidemark-io/tidemark/internal/meta"
-	"github.com/tidemark-io/tidemark/internal/meta/tablecatalog"
 	"github.com/tidemark-io/tidemark/internal/service/table/tableservice"
 	"github.com/tidemark-io/tidemark/tableclient/protocol"
 )
@@ -55,7 +54,7 @@ func (rf *Refills) checkSameDefaults(d *definition, shape protocol.Reshape) erro
 	}
 	for at, column := range t.Newest().Schema.Fields() {
 		isChanged := slices.Contains(shape.Drop, column.Name) || (shape.Types.Schema != nil && shape.Types.HasField(column.Name))
-		former, wasReplaced := replacedDefault(t, t.Newest().Fields[at])
+		former, wasReplaced := t.FirstDefault(t.Newest().Fields[at])
 		if !wasReplaced || former == arrowcast.DefaultOf(column).JSON || isChanged || slices.Contains(t.Options.PrimaryKey, column.Name) {
 			continue
 		}
@@ -63,24 +62,6 @@ func (rf *Refills) checkSameDefaults(d *definition, shape protocol.Reshape) erro
 			"all rows whose records lack the field; set the first one again if they should have that, %s", column.Name, cmp.Or(former, "null"), rebuild.AllowLossHint)
 	}
 	return nil
-}
-
-// replacedDefault returns the JSON of the first default that a column has lost other than by a change of its type.
-func replacedDefault(t *tablecatalog.Table, id int32) (text string, found bool) {
-	var before arrow.Field
-	for _, version := range t.Versions {
-		at := slices.Index(version.Fields, id)
-		if at < 0 {
-			continue
-		}
-		column := version.Schema.Field(at)
-		former := arrowcast.DefaultOf(before).JSON
-		if arrow.TypeEqual(before.Type, column.Type) && former != arrowcast.DefaultOf(column).JSON {
-			return former, true
-		}
-		before = column
-	}
-	return "", false
 }
 
 // addChangedDefaults gives the columns of a rebuild the latest defaults. It leaves out those that the rebuild changes otherwise. The

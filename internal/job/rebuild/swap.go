@@ -238,8 +238,10 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, seale
 	nowMs := a.o.Now().UnixMilli()
 	replaced := protocol.Predecessor{SwappedMs: nowMs, Renamed: a.record.Shape.Rename}
 	former := staged.Lifecycle.FormerNames
+	var firstDefaults map[int32]string
 	if a.record.Refill == nil {
 		replaced.Source = a.record.Source
+		firstDefaults = tablecatalog.InheritedDefaults(old, staged, a.record.Shape)
 		former = a.o.Catalog.InheritedNames(old, a.record.Shape) // the copy has followed the alterations of old
 	}
 	if a.retracts() {
@@ -249,7 +251,7 @@ func (a *attempt) commitSwap(ctx context.Context, old *tablecatalog.Table, seale
 	moved := a.o.Catalog.Moved(old, staged, a.keptFields(old), a.record.Shape.Rename)
 	swap.Set(staged, old.Name, tablecatalog.Lifecycle{
 		Ancestry: a.o.Catalog.Succeed(old, replaced), Moved: moved, StagedMs: staged.Lifecycle.StagedMs, Edit: a.inheritedEdit(old, sealed),
-		FormerNames: former,
+		FormerNames: former, FirstDefaults: firstDefaults,
 	})
 
 	done := a.record.edited(func(r *record) {

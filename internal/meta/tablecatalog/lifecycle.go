@@ -54,6 +54,9 @@ type Lifecycle struct {
 	Moved map[meta.TableID]MovedFields `json:"moved,omitempty"`
 	// FormerNames has the renames and drops in the tables that this one has replaced. It needs [meta.LevelRelease0120].
 	FormerNames formernames.Names `json:"former_names,omitempty"`
+	// FirstDefaults has, by field id, the JSON of each default that was replaced in a table which this one was copied from, or by the
+	// copy. It needs [meta.LevelRelease0120], as all defaults do.
+	FirstDefaults map[int32]string `json:"first_defaults,omitempty"`
 	// StagedMs is when a rebuild created the table, in ms since 1970, and 0 before release 0.7.0. Copied rows keep earlier times. The consumers
 	// of a changelog must get all of them once more, so its retention and its topic treat no change as older than this.
 	StagedMs int64 `json:"staged_ms,omitempty"`

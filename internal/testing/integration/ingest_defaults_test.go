@@ -615,6 +615,21 @@ func TestIngest_ARebuildIsRefusedWhileAColumnHasAnotherDefaultThanItsOlderRows(t
 		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: withDefault("7")}))
 		r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
 		require.Contains(t, r.jsonRows(), `{"id":1,"n":1,"added":7}`)
+
+		r.reshape(protocol.Reshape{}) // a copy of an unchanged default hinders nothing
+		r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: withDefault("8")}))
+		requireRefusalAfter := func(shape protocol.Reshape) {
+			r.reshape(shape)
+			_, err := r.startRebuild(protocol.RebuildIngestion{}, "{}")
+			require.ErrorContains(t, err, `the default of column "added" was 7 at first`)
+		}
+		requireRefusalAfter(protocol.Reshape{})
+		requireRefusalAfter(protocol.Reshape{PrimaryKey: []string{"id"}})
+		r.must(r.tables.AlterTable(r.ctx, "rows", protocol.Alteration{Widen: withDefault("7")}))
+		r.rebuild(protocol.RebuildIngestion{}, "{}", protocol.RebuildDone)
+		requireRefusalAfter(protocol.Reshape{Types: withDefault("9")})
+		require.Contains(t, r.jsonRows(), `{"id":1,"n":1,"added":7}`)
 	})
 }
 
