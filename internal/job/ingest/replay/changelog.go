@@ -164,10 +164,6 @@ func changeAt(b tableservice.Batch, row int) byte {
 
 // show passes a batch on to the history. One that came during the sweep is newer than every candidate, whatever its leader's clock says.
 func (c *changelog) show(rows arrow.RecordBatch, b tableservice.Batch, duringSweep bool) {
-	// A row that has expired is no newer than it was before. During the sweep its delete counts, since it makes the bucket ignore the record.
-	if b.Info.Source == tablecatalog.ExpirySource(c.table.ID) && !duringSweep {
-		return
-	}
 	isReplayed := b.Info.Source == c.job.State.Run
 	isOwn := !isReplayed && !c.isForeign(b.Info.Source)
 	var unkeyed []recordChange
@@ -194,6 +190,8 @@ func (c *changelog) show(rows arrow.RecordBatch, b tableservice.Batch, duringSwe
 			for _, record := range unkeyed {
 				c.history.noteDoubt(change{key: string(key), deletes: kind == arrowbatch.Delete}, record)
 			}
+		case b.Info.Source == tablecatalog.ExpirySource(c.table.ID):
+			c.history.sawExpiry(string(key), timeMs)
 		case !isReplayed:
 			c.history.sawWrite(change{key: string(key), deletes: kind == arrowbatch.Delete}, timeMs)
 		case duringSweep || !c.job.hasWritten: // later sweeps repeat nothing of an earlier attempt

@@ -68,6 +68,8 @@ type facts struct {
 	recordKey keyChanges
 	// doubts has the records that may have changed one of its keys, depending on the settings under which they were stored.
 	doubts []keyChanges
+	// expiredMs is the latest time at which the row of one of its keys expired, or 0.
+	expiredMs int64
 	// forgottenUntilMs is a time up to which records were stored under unknown settings, or 0.
 	forgottenUntilMs int64
 }
@@ -112,6 +114,8 @@ func decide(f facts) (why reason.Reason, stays bool) {
 	case slices.ContainsFunc(f.doubts, f.mayHaveNewer), f.forgottenUntilMs > 0 && f.forgottenUntilMs >= f.earliestMs():
 		return reason.Newf(reason.OrderUnknown,
 			"not replayed: its key could not be compared with those of later records, which may have been stored under other settings"+reason.RebuildHint), true
+	case f.order != lastWins && f.expiredMs > 0 && f.expiredMs >= f.earliestMs():
+		return reason.Newf(reason.OrderUnknown, "not replayed: the row that it would have been merged with has expired"), true
 	case !f.inTopic:
 		return reason.Newf(reason.OrderUnknown, "not replayed: the topic no longer has it, so a newer record of its key may be gone too"), true
 	case f.unknownUntilMs > 0 && f.unknownUntilMs >= f.earliestMs():

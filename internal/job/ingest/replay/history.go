@@ -62,6 +62,8 @@ type keyState struct {
 	upserts keyChanges
 	// doubts and doubtfulUpserts are the same for the records that may have had the key.
 	doubts, doubtfulUpserts keyChanges
+	// expiredMs is when its row last expired, or 0.
+	expiredMs int64
 	// isReplayed means that an earlier attempt has changed the key, perhaps with a record that it did not get to count.
 	isReplayed bool
 }
@@ -243,6 +245,13 @@ func (h *history) sawWrite(c change, timeMs int64) {
 	}
 }
 
+// sawExpiry takes the delete by which a row has expired. That is no newer write, so it supersedes nothing.
+func (h *history) sawExpiry(key string, timeMs int64) {
+	if state := h.byKey[key]; state != nil {
+		state.expiredMs = max(state.expiredMs, timeMs)
+	}
+}
+
 // sawGap takes a time up to which the changes of other writers cannot be shown.
 func (h *history) sawGap(untilMs int64) { h.unknownUntilMs = max(h.unknownUntilMs, untilMs) }
 
@@ -273,6 +282,7 @@ func (h *history) decide(row *Row) (why reason.Reason, stays bool) {
 			state := h.byKey[change.key]
 			f.keys = append(f.keys, state.changes)
 			f.doubts = append(f.doubts, state.doubts)
+			f.expiredMs = max(f.expiredMs, state.expiredMs)
 			if change.deletes {
 				f.doubts = append(f.doubts, state.doubtfulUpserts)
 				f.upsertsOfDeleted = append(f.upsertsOfDeleted, state.upserts)
@@ -297,8 +307,8 @@ const (
 )
 
 // settle returns what became of a record whose rows were sent to the table. The changelog has been shown since, and the records
-// of a write come in their order. A bucket ignores a row whose key another writer has changed meanwhile, or that loses by the
-// table's merge rule.
+// of a write come in their order. A bucket ignores a row whose key another writer or an expiry has changed meanwhile, or that
+// loses by the table's merge rule.
 func (h *history) settle(row *Row) (result outcome, why reason.Reason) {
 	c := h.candidates[positionOf(&row.Record)]
 	if c == nil || len(c.changes) == 0 {
@@ -306,14 +316,19 @@ func (h *history) settle(row *Row) (result outcome, why reason.Reason) {
 	}
 	applied := 0
 	wasReplayed := false
+	hasJustExpired := false
 	for _, change := range c.changes {
 		if h.applied[change.key] > 0 {
 			h.applied[change.key]--
 			applied++
 		}
 		wasReplayed = wasReplayed || h.byKey[change.key].isReplayed
+		hasJustExpired = hasJustExpired || h.byKey[change.key].expiredMs >= h.nowMs
 	}
 	why, stays := h.decide(row)
+	if hasJustExpired && !stays {
+		why, stays = reason.Newf(reason.OrderUnknown, "not replayed: its row expired during the replay; replay it again"), true
+	}
 	h.noteStored(&row.Record, c.changes)
 	switch {
 	case stays && applied == 0:

@@ -57,7 +57,8 @@ func (c *changelog) readPredecessor(ctx context.Context, p protocol.Predecessor)
 	return c.eachBucket(ctx, table, func(ctx context.Context, _ routing.Target, bucket protocol.Bucket) error {
 		err := c.scan(ctx, table, bucket, flightrpc.Selection{Timestamp: new(c.sinceMs())}, func(rows arrow.RecordBatch, b tableservice.Batch) (bool, error) {
 			hasUnkeyed := !isCopy(c.table, b.Info.Source) && len(c.history.unkeyedIn(b.Info.SourceRanges, b.Info.CommitTimestamp)) > 0
-			isWrite := c.isForeign(b.Info.Source) && b.Info.Source != tablecatalog.ExpirySource(table.ID)
+			isHarmlessExpiry := b.Info.Source == tablecatalog.ExpirySource(table.ID) && c.history.order == lastWins
+			isWrite := c.isForeign(b.Info.Source) && !isHarmlessExpiry
 			if rows.NumRows() > 0 && (isWrite || hasUnkeyed) {
 				c.sawGap(b.Info.CommitTimestamp)
 			}

@@ -84,6 +84,18 @@ func TestAWriteShortlyBeforeARejectionStaysIfTheProducersClockRanAhead(t *testin
 	})
 }
 
+func TestARecordThatABucketIgnoresForAnExpiryStaysForTheNextReplay(t *testing.T) {
+	h := newHistory(lastWins, nil, func(int32) int64 { return 1 }, 100)
+	row := Row{Record: convert.Record{Timestamp: 50}}
+	h.addCandidate(&row.Record, []change{{key: "k"}})
+	h.sawRecord(&row.Record, storedKeys{})
+	h.sawExpiry("k", 100)
+	result, why := h.settle(&row)
+	require.Equal(t, kept, result)
+	require.False(t, why.Code.IsFinal())
+	require.False(t, why.Code.IsSuperseded())
+}
+
 func TestATimestampIsNotTrustedOnceItsRejectionIsGone(t *testing.T) {
 	const producedMs = 10 * maxClockLeadMs
 	for writtenMs, want := range map[int64]reason.Code{producedMs - 3000: reason.OrderUnknown, producedMs - maxClockLeadMs - 1: ""} {
