@@ -82,7 +82,8 @@ func (s shape) appends(dir string, goroutines int) (work, floor cost) {
 		})
 	})
 	check(os.RemoveAll(filepath.Join(dir, "log")))
-	return work, cost{micros: (before.micros + bare().micros) / 2}
+	after := bare()
+	return work, cost{micros: before.micros + after.micros, elapsedMicros: before.elapsedMicros + after.elapsedMicros}.per(2)
 }
 
 // reads visits every record. Its floor reads the same file from the page cache into one buffer, and computes each batch's CRC.
@@ -118,7 +119,7 @@ func (s shape) reads(dir string) (work, floor cost) {
 }
 
 func (c cost) per(n int) cost {
-	return cost{micros: c.micros / float64(n), allocations: c.allocations / float64(n)}
+	return cost{micros: c.micros / float64(n), elapsedMicros: c.elapsedMicros / float64(n), allocations: c.allocations / float64(n)}
 }
 
 // opens opens a log of 1,000 segments without a hint from its last run, and finds the record in its middle. The floor lists the

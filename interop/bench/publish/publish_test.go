@@ -52,6 +52,7 @@ func TestSectionsGetMediansRangesAndRatios(t *testing.T) {
 func TestASectionThatIsWrittenAloneStatesItsCommit(t *testing.T) {
 	root := repository(t, nil)
 	require.ErrorContains(t, write(root, root, "other"), "no section is called other")
+	require.ErrorContains(t, write(root, root, "machine"), "have no figures")
 	require.NoError(t, write(root, root, "t"))
 	page := contents(t, root, "docs/benchmarks.md")
 	require.Contains(t, page, "0.050\n\nThese figures are of commit c1.\n\n<!-- bench:t end -->")

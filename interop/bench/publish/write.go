@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -37,6 +38,9 @@ func write(dir, root string, names ...string) error {
 		if err := t.Execute(io.Discard, r); err != nil {
 			return err
 		}
+	}
+	if r.Conditions.Commit == "" {
+		return errors.New("these sections have no figures, and so no commit or machine to state; name one that has figures too")
 	}
 	files := map[string]string{}
 	for _, page := range pages {
