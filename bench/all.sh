@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the published benchmarks, and writes their tables and charts into README.md and docs/, as bench/tables.tmpl lays them out. That
-# takes two and a half hours, and needs root for the network namespaces. It refuses to write them unless all are of one commit of the
+# takes over two hours, and needs root for the network namespaces. It refuses to write them unless all are of one commit of the
 # product, and the machine was otherwise idle. With the same DIR, it repeats only those that failed, were disturbed or are missing.
 # After a change to a benchmark itself, delete its DIR/NAME.json.
 #
